@@ -19,11 +19,14 @@ try: ## Repair lost blocks and replace a node, on three local Garage processes, 
 .PHONY: demo
 demo: ## Run the operator on a local Garage site and replace a disk (KEEP=1 leaves it running, REAL_TIMES=1 uses production waits)
 	@tests/needs.sh demo
-	@tests/programs.sh demo "$(TARGET)/programs/demo" $(GARAGE)
-	@cargo build --locked --workspace --bins
-	@export HOLDFAST_PROGRAMS="$(TARGET)/programs/demo"; \
-	  HOLDFAST_KUBERNETES=$$(cat "$$HOLDFAST_PROGRAMS/kubernetes.version") "$(TARGET)/debug/holdfast-bed" demo \
+	@$(MAKE) --no-print-directory demo-programs
+	@export HOLDFAST_PROGRAMS="$(TARGET)/programs/demo"; "$(TARGET)/debug/holdfast-bed" demo \
 	  --garage "$$(cat "$$HOLDFAST_PROGRAMS/garage.version")" $(if $(REAL_TIMES),--real-times) $(if $(KEEP),--keep)
+
+# What the demo and `make test` share. The pipe carries nothing: it runs both commands at once, and Ctrl-C still reaches both.
+.PHONY: demo-programs
+demo-programs:
+	@set -o pipefail; tests/programs.sh demo "$(TARGET)/programs/demo" $(GARAGE) >&2 | cargo build --locked --workspace --bins
 
 # The operator's own crate is garage-holdfast; the others are holdfast-NAME.
 UNIT := $(if $(CRATE),--package $(if $(filter garage-holdfast holdfast-%,$(CRATE)),,holdfast-)$(CRATE),--workspace --exclude holdfast-tests)
@@ -33,37 +36,39 @@ unit: ## Run the unit and property tests; builds no cluster suite (CRATE=reconci
 	@cargo test --locked $(UNIT) --tests -- $(TEST)
 
 .PHONY: test
-test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
-	@: $(if $(filter-out lint unit cluster,$(PART)),$(error PART must be lint, unit or cluster))
-	@tests/needs.sh $(if $(filter lint,$(PART)),lint,test)
-	@$(if $(filter lint unit,$(PART)),,if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs; fi)
-	@tests/assets.sh $(filter lint,$(PART))
-	@tests/run.sh $(PART)
+test: ## Run the first tier: unit and property tests, checks, and one site on a real API server; needs no root
+	@tests/run.sh quick
 
-# Builds the binaries too, because a suite runs the operator that was built last.
+.PHONY: ci
+ci: ## Run the second tier: the linter, slow tests and the cluster suites (PART=lint, unit or cluster runs one part)
+	@tests/run.sh ci $(PART)
+
+# These suites print measurements, so they get an unmodified Garage.
+MEASURES := $(filter buckets_benchmark recovery standalone_long_queue standalone_sizes,$(NAME))
+
 .PHONY: suite
-suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
-	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(basename $(notdir $(wildcard tests/suites/*))))))
-ifneq ($(filter kubelet%,$(NAME)),)
-	@tests/needs.sh kubelet
-	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
-else
-	@tests/needs.sh test
-	@tests/assets.sh $(if $(filter recovery,$(NAME)),bench)$(if $(filter cert_manager,$(NAME)),cert-manager)
+suite: ## Run one cluster suite, or its tests of a TIER or that match TEST: make suite NAME=service TEST=a_disk_is; without NAME, list them
+ifdef NAME
+	@tests/needs.sh ci
+	@tests/assets.sh $(if $(MEASURES),demo)
+	@$(if $(filter recovery,$(NAME)),tests/assets.sh bench)$(if $(filter cert_manager,$(NAME)),tests/assets.sh cert-manager)
 endif
-	@cargo build --locked --workspace --bins --test $(NAME)
-	@cargo test --locked --workspace --test $(NAME) -- $(TEST)
+	@HOLDFAST_CHEAP_ARGON2=$(if $(MEASURES),,1) HOLDFAST_TIER=$(TIER) tests/suite.sh $(NAME) -- $(TEST)
 
 .PHONY: assets
-assets: ## Build the pinned control plane, Garage and tools that the tests run (once, about 25 minutes on 2 cores)
+assets: ## Build the pinned control plane, Garage and tools that make ci runs (once, 25 to 45 minutes on 2 cores)
 	@tests/assets.sh
 
 .PHONY: check
-check: ## Check formatting and lints, and run every test that needs no cluster
+check: clippy ## Check formatting and lints, and run the tests of the first tier that need no cluster
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings
 	cargo build --locked --workspace --bins --tests
-	HOLDFAST_NO_BED=1 HOLDFAST_SKIP_MISSING_TOOLS=1 cargo test --workspace --locked
+	HOLDFAST_PROGRAMS="$(TARGET)/programs/demo" HOLDFAST_SKIP_MISSING_TOOLS=1 cargo test --workspace --locked --tests
+
+# The features include the code that only `make try`, the soak and the benchmarks build.
+.PHONY: clippy
+clippy:
+	cargo clippy --workspace --all-targets --features holdfast-alone/try,holdfast-tests/simulation --locked -- -D warnings
 
 .PHONY: image
 image: ## Build the programs and the container image, without a container engine (GUIDED=1: the slow, profile-guided build of a release)
@@ -91,7 +96,7 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	    $(if $(AGAINST),--against $(AGAINST),--peer "$$out/peer") \
 	    $(if $(CONVERT_PATH),--convert-path $(CONVERT_PATH)) $(if $(ADMIT_PATH),--admit-path $(ADMIT_PATH))
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench; export HOLDFAST_PROGRAM=$$out/garage-holdfast; \
-	  medians=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$medians" && \
+	  medians=$$(cargo test --locked --workspace --test checks -- startup:: --nocapture | grep medians) && echo "$$medians" && \
 	  sed -E 's/.* ([0-9]+) starts: ready after (.*), (.*) MB idle/{"starts": \1, "readyAfter": "\2", "idleMegabytes": \3}/' \
 	    <<<"$$medians" >"$$out/startup.json"
 	@$(BENCH) --bench conversion --bench proof --bench passes --no-run
@@ -99,101 +104,114 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && \
 	  $(BENCH) --bench passes -- \
 	    --rounds $(or $(ROUNDS),3) --json "$$out/passes.json"
-	@tests/assets.sh bench && cargo build --locked --workspace --bins --test recovery && \
-	  HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast cargo test --locked --workspace --test recovery -- --nocapture
-	@$(MAKE) --no-print-directory bench-buckets PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast
+	@$(MAKE) --no-print-directory bench-recovery bench-buckets PROGRAM=$(TARGET)/bench/garage-holdfast
+
+.PHONY: bench-recovery
+bench-recovery:
+	@tests/assets.sh bench
+	@HOLDFAST_PROGRAM=$(PROGRAM) tests/suite.sh recovery -- --nocapture
 
 .PHONY: bench-buckets
 bench-buckets: ## Measure only buckets and keys, with an optimized build or PROGRAM (BUCKETS=50 limits the sizes)
-	@tests/assets.sh $(if $(PROGRAM),,&& cargo build --profile optimized --locked --bin garage-holdfast)
-	@cargo build --locked --workspace --bins --test buckets
-	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) \
-	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/optimized/garage-holdfast) \
-	  cargo test --locked --workspace --test buckets -- --nocapture
+	@tests/assets.sh demo $(if $(PROGRAM),,&& cargo build --profile optimized --locked --bin garage-holdfast)
+	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM=$(or $(PROGRAM),$(TARGET)/optimized/garage-holdfast) \
+	  tests/suite.sh buckets_benchmark -- --nocapture
 
 .PHONY: ordinary
 ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (default 30) from SEED; PLAN replays a failure
-	@tests/needs.sh test
+	@tests/needs.sh ci
 	@tests/assets.sh demo
 	@cargo build --locked --workspace --bins
 	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1) $(if $(PLAN),--plan '$(PLAN)') \
 	  $(if $(WITHOUT),--without '$(WITHOUT)')
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
-SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone sizes proofs waits rebuilds \
-  rolling factor kubelets compatibility
-SUITES := cargo test --locked --workspace --no-fail-fast
+SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals refills clients sites buckets \
+  standalone sizes proofs waits rebuilds rolling factor kubelets compatibility
+TESTS := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
-soak: ## Run what is too long for every commit (PART runs one part; MINUTES and SEED vary the random ones)
+soak: ## Run the third tier, which is too long for every commit (PART runs one part; MINUTES and SEED vary the random ones)
 	@: $(if $(filter-out $(SOAK_PARTS),$(PART)),$(error PART must be one of: $(SOAK_PARTS)))
 	@tests/needs.sh soak
-	@tests/assets.sh
+	@tests/assets.sh soak
 	@cargo build --locked --workspace --bins --tests
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
 
+# Together, the parts run every suite in full, with an unmodified Garage. A check fails for a suite that is missing here.
 soak-ordinary:
 	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)000 --shorten 0
+	tests/suite.sh ordinary
 
 soak-disruptions:
 	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)
-	$(SUITES) --test bed --test soak
+	tests/suite.sh bed agent soak
 
 soak-simulation:
 	@count=$(or $(SCHEDULES),300000); HOLDFAST_SIM_FROM=$$(( count * $(or $(SEED),1) )) tests/simulation.sh $$count
 
-soak-memory:
-	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(SUITES) --test memory
+soak-benchmarks:
+	tests/instructions.sh
+	source tests/optimized.bash && cargo test "$${measured[@]}" --bench conversion --bench proof --bench serving --bench passes -- --test
 
-# The parts below include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
+soak-memory:
+	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(TESTS) --test memory
+
 soak-rollouts:
-	$(SUITES) --test rollouts
+	tests/suite.sh rollouts
 
 soak-disks:
-	$(SUITES) --test unverified_hold --test disk_failures
+	tests/suite.sh unverified_hold disk_failures
+
+soak-replacements:
+	tests/suite.sh smoke replace_disk content service_faults
 
 soak-removals:
-	$(SUITES) --test removal --test federation
+	tests/suite.sh removal federation
 
 soak-refills:
-	HOLDFAST_POOL=1 $(SUITES) --test service --test service_faults --test refill
+	HOLDFAST_POOL=1 tests/suite.sh service service_faults refill
 
 soak-clients:
-	$(SUITES) --test traffic --test clients --test claims --test snapshots
+	tests/suite.sh traffic clients claims snapshots
+
+soak-sites:
+	tests/suite.sh site operate protection writes flux
+
+soak-buckets:
+	tests/suite.sh admission buckets access
 
 soak-standalone:
-	$(SUITES) --test standalone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
-	$(SUITES) --test standalone -- --ignored a_queue_of_millions
+	tests/suite.sh standalone standalone_long_queue
 
 soak-sizes:
-	$(SUITES) --test standalone -- --ignored three_sizes
+	tests/suite.sh standalone_sizes
 
 soak-proofs:
-	$(SUITES) --test proof
-	HOLDFAST_GARAGE=2.0.0 $(SUITES) --test proof
-	$(SUITES) --features holdfast-tests/simulation --test model
+	tests/suite.sh proof model
+	HOLDFAST_GARAGE=2.0.0 tests/suite.sh proof
 
 soak-waits:
-	HOLDFAST_REAL_TIMES=1 $(SUITES) --test proof
+	tests/suite.sh production_waits
 
 soak-rebuilds:
-	$(SUITES) --test rebuild
+	tests/suite.sh rebuild
 
 soak-rolling:
-	$(SUITES) --test rolling_rebuild
+	tests/suite.sh rolling_rebuild
 
 soak-factor:
-	$(SUITES) --test factor -- --skip one_member_becomes_three --skip bad_requests
+	tests/suite.sh factor
 
 soak-kubelets:
-	$(MAKE) suite NAME=kubelet_claims
-	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
+	tests/suite.sh kubelet_claims kubelet_migrate kubelet
+	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
 
 soak-compatibility:
 	@tests/assets.sh oldest
-	HOLDFAST_KUBERNETES=1.34.4 $(SUITES) --test site -- the_crds_are_accepted
+	HOLDFAST_KUBERNETES=1.34.4 tests/suite.sh site -- the_crds_are_accepted
 	@tests/assets.sh cert-manager
-	$(SUITES) --test cert_manager
+	tests/suite.sh cert_manager
 	tests/oldest-rust.sh
-	$(SUITES) --test install -- --ignored
+	$(TESTS) --test checks -- --ignored cargo_installs_from_git_what_works_without_a_checkout make_image_leaves_the_archive_and_both_programs
 	tests/public-api.sh

@@ -9,8 +9,7 @@ mapfile -t measured < <(optimize holdfast-crds)
 mapfile -t simulated < <(optimize holdfast-crds && optimize holdfast-reconciler)
 measured+=(--locked --features holdfast-reconciler/simulation --workspace)
 simulated+=(--locked --features holdfast-reconciler/simulation --package holdfast-reconciler --lib)
-export HOLDFAST_NO_BED=1
-# As in CI: the instruction counts depend on it.
+# The instruction counts depend on it.
 export CARGO_INCREMENTAL=0
 # A simulated schedule mostly makes small allocations. A larger cache for them saves 5 %.
 export GLIBC_TUNABLES=glibc.malloc.tcache_count=500

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Finds the programs that `make try` and `make demo` run, and links them into one directory.
+# Finds the programs that `make try`, `make demo` and `make test` run, and links them into one directory.
 #
 #   tests/programs.sh try|demo DIRECTORY [GARAGE-VERSION]
 #
 # For each program, in this order:
-#   1. any supported version that is installed: $GARAGE_BIN or $KUBEBUILDER_ASSETS, what `make assets` built, the PATH;
+#   1. any supported version that is installed: $GARAGE_BIN or $KUBEBUILDER_ASSETS, what tests/assets.sh built, the PATH;
 #   2. the build of conda-forge, if micromamba, mamba or conda is on the PATH;
-#   3. the version that `make test` pins, compiled by tests/assets.sh.
+#   3. the version that `make ci` pins, compiled by tests/assets.sh.
 #
 # The files garage.version and kubernetes.version in DIRECTORY name the versions.
 set -euo pipefail

@@ -1,211 +1,171 @@
 #!/usr/bin/env bash
-# What `make test` runs: the lints and every test outside of the soak. Ends with where the time went, and one line of totals.
+# Runs one of the first two tiers of tests. It ends with the time of each step and one line of totals.
 #
-#   tests/run.sh [lint|unit|cluster]   one part only; the three parts together are the whole
+#   tests/run.sh quick                      make test
+#   tests/run.sh ci [lint|unit|cluster]     make ci, or one part of it
 #
-# Cluster suites mostly wait, so several run at once, each in namespaces of its own. Work that only computes runs beside them at
-# a low priority. A failure is final, except in the suite that tests the simulated kubelet: that one is run once more, alone.
+# The steps run one after the other, so that no compiler runs beside a test with a deadline. No step is repeated or left out.
+# shellcheck disable=SC2329 # `step` and `prepare` call the functions that they are given
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
-only=${1:-}
-runs() { [ "${only:-$1}" = "$1" ]; }
+tier=${1:?quick or ci} only=${2:-}
+[[ $tier =~ ^(quick|ci)$ ]] || { echo "The tier must be quick or ci." >&2; exit 2; }
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 logs=$(mktemp -d)
-aside=
-trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
-# The longest first, so that none runs alone at the end.
-# `service:1/2` is the first half of that suite's tests.
-# Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
-# a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate factor rollouts:1/3 replace_disk:1/2 service_faults site service:2/2 operate standalone replace_disk:2/2 buckets access
-  content rolling_rebuild protection rebuild:1/4 writes removal:2/8 ordinary refill:1/2 flux traffic service:1/2 agent)
-# These run after all others. `admission` keeps more than one processor busy, and allows no failed request while it rotates
-# certificates that live for a minute.
-apart=(admission)
-runs cluster || suites=() apart=()
-# Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
-declare -A soak_only=(
-  [factor]='factor_two_becomes a_pool_stays_closed a_site_that_is_pruned a_member_that_dies a_database_that_is_lost'
-  [kubelet_claims]=the_member_of_a_dead_node_is_replaced_with_the_single_commands
-  [rolling_rebuild]='a_site_on_claims_changes a_pool_changes'
-  [service]=a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost
-  [traffic]='a_site_that_is_written_to_all_the_time unfinished_uploads_are_ended'
-)
-# A missing Helm, Prometheus or mdBook must fail the tests that need it.
-unset HOLDFAST_SKIP_MISSING_TOOLS
-# The tests that need no cluster count as one suite.
-at_once=6
-# Every binary and every test target except `model`, which `make soak` builds with the feature `simulation`.
-all=(--bins --test '[!m]*' --test 'me*')
+trap 'rm -rf "$logs"' EXIT
+# Bash makes a job in the background ignore Ctrl-C, so the suites are ended here.
+trap 'cat "$logs"/*.pid 2>/dev/null | xargs -r kill 2>/dev/null; exit 130' INT TERM
+touch "$logs/failed" "$logs/times" "$logs/empty.log"
+
 # A fixed seed makes failures reproducible. Plain `cargo test` and the fuzz targets explore new cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
-# Only this suite is retried, because it checks no safety decision of the operator.
-again=' agent '
+unset HOLDFAST_SKIP_MISSING_TOOLS HOLDFAST_SUITE HOLDFAST_CHEAP_ARGON2
+tests=(cargo test --locked --workspace --tests --no-fail-fast)
 
-# Seconds since CI started, including its earlier builds.
-before=$(($(date +%s) - ${HOLDFAST_BEGAN:-$(date +%s)}))
-# In CI, the compiler runs alongside the suites, where a late response fails a test. If CI also had to build the assets, less time
-# remains.
-[ -z "${HOLDFAST_BEGAN:-}" ] || at_once=$((before > 1200 ? 5 : 4))
+# Suites mostly wait. A machine with two cores can serve four clusters, and .ci/run, which has the machine to itself, asks for that.
+places=${HOLDFAST_CLUSTERS:-2}
+# `federation` runs two control planes. `admission` keeps more than one core busy, and allows no failed request.
+declare -A needs=([federation]=2 [admission]=2)
 
-fail() { echo "$1" >>"$logs/failed"; }
-took() { printf 'took %d 0 step %s\n' "$2" "${1// /_}" >>"$logs/times"; }
+timed() { # timed NAME COMMAND...: records the seconds that it took, its CPU time, and a failure
+  local name=$1 TIMEFORMAT="%0R %0U %0S $1" ended; shift
+  { time "$@" 2>&3 3>&-; } 3>&2 2>>"$logs/times"
+  ended=$?
+  [ "$ended" = 0 ] || echo "$name" >>"$logs/failed"
+  return "$ended"
+}
+begun=0
+heading() { printf '\n== [%d/%d, after %d min] %s\n' "$((++begun))" "$steps" "$((SECONDS / 60))" "$1"; }
 step() { # step NAME COMMAND...: its output is shown and kept
-  local name=$1 begun=$SECONDS; shift
-  printf '\n== %s\n' "$name"
-  "$@" 2>&1 | tee "$logs/$name.log"
-  local ended=${PIPESTATUS[0]}
-  took "$name" "$((SECONDS - begun))"
-  [ "$ended" = 0 ] || { fail "$name"; return 1; }
+  heading "$1"
+  timed "$@" 2>&1 | tee "$logs/$1.log"
 }
-quietly() { # quietly NAME COMMAND...: its output is shown when it has ended
-  local name=$1 begun=$SECONDS ended=0; shift
-  "$@" >"$logs/$name.log" 2>&1 || ended=$?
-  took "$name" "$((SECONDS - begun))"
-  if [ "$ended" = 0 ]; then
-    printf '\n== %s\n%s\n' "$name" "$(grep -E '^test result|schedules|states|ratio|^[a-z-]+ +[0-9]+ +[0-9]+ ' "$logs/$name.log" | tail -n 40)"
-  else
-    printf '\n== %s: failed\n%s\n' "$name" "$(cat "$logs/$name.log")"
-    fail "$name"
-  fi
-}
-declare -A programs=()
-suite() { # suite NAME[:PART] LOG: not by cargo, which would wait for what it builds meanwhile
-  local name=${1%%:*} part=${1#*:} test skipped=()
-  for test in ${soak_only[$name]:-}; do skipped+=(--skip "$test"); done
-  (cd tests && HOLDFAST_PART="$part" "${programs[$name]}" "${skipped[@]}") >"$2" 2>&1
-}
-timed_suite() { # timed_suite NAME[:PART]
-  local name=$1 begun=$SECONDS ended=0
-  local log="$logs/suite ${name/\//of}.log"
-  suite "$name" "$log" || ended=$?
-  took "suite $name" "$((SECONDS - begun))"
-  printf '\n== suite %s\n%s\n' "$name" "$(grep -v '^took ' "$log")"
-  [ "$ended" = 0 ] || echo "$name $((SECONDS - begun))" >>"$logs/failed suites"
+prepare() { # prepare NAME COMMAND...: a step without which the rest cannot run. Cargo keeps the terminal, for its progress bar.
+  heading "$1"
+  timed "$@" || finish
 }
 count() { cat "$logs"/*.log | grep -oE '^test result: .*' | grep -oE "[0-9]+ $1" | awk '{n += $1} END {print n + 0}'; }
 
-# Runs at the priority of the suites, because some of these tests measure response times.
-without_a_bed() {
-  quietly 'tests without a bed' env HOLDFAST_NO_BED=1 cargo test --workspace --locked --no-fail-fast "${all[@]}"
+# Sets `suites` to their program, and `waiting` to the names of those that have tests of this tier.
+build_tests() {
+  cargo build --quiet --locked --workspace --bins || return
+  "${tests[@]}" --no-run --message-format=json-render-diagnostics >"$logs/built.json" || return
+  suites=$(sed -nE 's|.*"name":"suites".*"executable":"([^"]+)".*|\1|p' "$logs/built.json")
+  mapfile -t waiting < <("$suites" --table | awk -v tier="$tier" '$2 == tier && !seen[$1]++ { print $1 }')
+  [ "${#waiting[@]}" -gt 0 ] || { echo "The program '$suites' lists no suite of this tier." >&2; return 1; }
 }
-# Sets the nice value of this session's autogroup. On kernels without autogroups, `nice` has the same effect.
-weight() { { echo "$1" >/proc/self/autogroup; } 2>/dev/null; }
-lints() { quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings; }
-# CI ends after 90 minutes. On a slow machine, a long step that can no longer end in time is skipped and named.
-may_begin() { # may_begin NAME LATEST-MINUTE
-  [ -n "${HOLDFAST_BEGAN:-}" ] && [ "$(($(date +%s) - HOLDFAST_BEGAN))" -gt "$(($2 * 60))" ] || return 0
-  echo "$1" >>"$logs/not begun"
-  return 1
+suite() {
+  local ended=0
+  (echo "$BASHPID" >"$logs/$1.pid" && cd tests && HOLDFAST_SUITE=$1 HOLDFAST_TIER=$tier exec "$suites") || ended=$?
+  rm -f "$logs/$1.pid"
+  return "$ended"
 }
-# The CPU-bound steps that run alongside the suites. Those most likely to fail come first.
-computing() {
-  weight 19
-  if runs lint; then lints; fi
-  runs unit || return 0
-  # shellcheck source=tests/optimized.bash
-  source tests/optimized.bash
-  local libraries=(--workspace --exclude holdfast-reconciler --locked --lib)
-  local reconciler=(cargo test --package holdfast-reconciler --locked --lib) is_optimized=
-  local benchmarks=("${measured[@]}" --bench conversion --bench proof --bench serving --bench passes)
-  quietly 'the build of the unit tests' nice -n 19 cargo test "${libraries[@]}" --no-run
-  if may_begin 'the whole sweeps of faults and the long simulation' 55; then
-    is_optimized=1 reconciler=(tests/simulation.sh 50000 tests)
-    quietly 'the optimized build of the reconciler' nice -n 19 cargo test "${simulated[@]}" --no-run
-  else
-    quietly 'the build of the tests of the reconciler' nice -n 19 "${reconciler[@]}" --no-run
-  fi
-  # These have deadlines, which they would miss at the lowest priority on a busy machine.
-  weight 5
-  quietly 'unit and property tests' cargo test "${libraries[@]}" --no-fail-fast
-  quietly 'unit and property tests of the reconciler' "${reconciler[@]}"
-  weight 19
-  if [ -n "$is_optimized" ] && may_begin 'the long simulation' 74; then
-    quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates more
-  fi
-  may_begin 'the short benchmarks and the instruction counts' 72 || return 0
-  quietly 'the build of the benchmarks' nice -n 19 cargo test "${benchmarks[@]}" --no-run
-  if command -v valgrind >/dev/null; then
-    quietly 'instructions' nice -n 19 tests/instructions.sh
-  else
-    echo 'valgrind is missing: instructions are not counted'
-  fi
-  weight 5
-  quietly 'benchmarks, in short' cargo test "${benchmarks[@]}" -- --test
+one_suite_after_the_other() {
+  local name ended=0
+  for name in "${waiting[@]}"; do suite "$name" || ended=1; done
+  return "$ended"
 }
 
-touch "$logs/failed" "$logs/not begun" "$logs/failed suites" "$logs/times"
-if runs lint; then
-  step formatting cargo fmt --all --check
-  # Advisories need a database that is not reachable everywhere, so the workflow checks them.
-  step 'bans, licences and sources of the dependencies' "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources
-fi
-if [ "$only" = lint ]; then
-  lints
-elif step 'the build' cargo build --locked --workspace "${all[@]}"; then
-  while read -r name program; do
-    programs[$name]=$program
-  done < <(cargo test --workspace --locked --no-run --message-format=json "${all[@]}" 2>/dev/null |
-    sed -nE 's|.*/tests/Cargo\.toml","target":\{"kind":\["test"\][^}]*"name":"([a-z_]+)".*"executable":"([^"]+)".*|\1 \2|p')
+# The examples in the documentation, and the tests that are marked with `#[ignore = "ci: ..."]`.
+slow_tests() {
+  local names ran
+  cargo test --quiet --locked --workspace --doc || return
+  mapfile -t names < <(grep -rhE -A3 --include='*.rs' --exclude-dir=target '^\s*#\[ignore = "ci: ' . |
+    awk '/#\[ignore/ { wanted = 1 } wanted && match($0, /fn [a-z0-9_]+/) { print substr($0, RSTART + 3, RLENGTH - 3); wanted = 0 }')
+  [ "${#names[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
+  "${tests[@]}" -- --ignored "${names[@]}" 2>&1 | tee "$logs/slow" | grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'
+  [ "${PIPESTATUS[0]}" = 0 ] || return
+  for ran in "${names[@]}"; do grep -qE "^test (.*::)?$ran(::.*)? \.\.\. ok" "$logs/slow" || { echo "$ran did not run."; return 1; }; done
+}
 
-  # A separate session has its own priority, so these steps cannot starve a control plane.
-  export logs only
-  export -f computing may_begin lints runs weight quietly took fail
-  declare -A running=()
-  if runs unit; then
-    without_a_bed &
-    running[$!]='without a bed'
-  fi
-  setsid bash -c computing &
-  aside=$!
-  for name in "${suites[@]}"; do
-    if [ "${#running[@]}" = "$at_once" ]; then
-      wait -n -p ended "${!running[@]}"
-      unset "running[$ended]"
-    fi
-    for one in ${name//+/ }; do timed_suite "$one"; done &
-    running[$!]=$name
+suite_in_the_background() {
+  local log="$logs/suite $1.log" result=passed
+  timed "suite $1" suite "$1" >"$log" 2>&1 || result=FAILED
+  printf '\n== suite %s %s, after %d min\n%s\n' "$1" "$result" "$((SECONDS / 60))" \
+    "$(if [ "$result" = passed ]; then grep -E '^test result|: skipped' "$log"; else grep -v '^took ' "$log"; fi)"
+}
+# Starts the suites in their order, as places become free. Only one runs on real kubelets at a time, because the Nodes of each are in a
+# cgroup that weighs as much as all other suites together.
+cluster_suites() {
+  local at name ended free=$places
+  local -A running=() taken=()
+  echo "${#waiting[@]} suites, on at most $places clusters at once: ${waiting[*]}"
+  while [ "${#waiting[@]}" -gt 0 ] || [ "${#running[@]}" -gt 0 ]; do
+    for at in "${!waiting[@]}"; do
+      name=${waiting[at]}
+      taken[$name]=$((${needs[$name]:-1} < places ? ${needs[$name]:-1} : places))
+      if [[ $name == kubelet* && ${running[*]} == *kubelet* ]]; then continue; fi
+      [ "${taken[$name]}" -le "$free" ] || break
+      suite_in_the_background "$name" &
+      running[$!]=$name free=$((free - taken[$name]))
+      unset "waiting[at]"
+    done
+    wait -n -p ended "${!running[@]}" || echo "the job of the suite ${running[$ended]}" >>"$logs/failed"
+    free=$((free + taken[${running[$ended]}]))
+    unset "running[$ended]"
   done
-  [ "${#running[@]}" = 0 ] || wait "${!running[@]}"
-  for name in "${apart[@]}"; do timed_suite "$name"; done
-  wait
-  aside=
-  caught=
-  while read -r name took; do
-    # CI ends after 90 minutes, including the build of the assets. Skip a retry that cannot finish in time.
-    if [[ $again != *" $name "* ]] || [ "$((SECONDS + before + took))" -gt 5100 ]; then
-      fail "suite $name"
-      continue
-    fi
-    printf '\n== once more: suite %s\n' "$name"
-    mv "$logs/suite $name.log" "$logs/first run of $name"
-    if suite "$name" "$logs/suite $name.log"; then
-      caught+=$(grep -E '^test .*FAILED$' "$logs/first run of $name" | sort -u)$'\n'
-    else
-      fail "suite $name"
-    fi
-    cat "$logs/suite $name.log"
-  done <"$logs/failed suites"
-  [ -z "$caught" ] || printf '\npassed only on the second run:\n%s' "$caught"
+}
+
+finish() {
+  local passed failed skipped
+  printf '\n== Where the time went\n%8s %8s\n' seconds CPU
+  # The kernel does not add the processes of a real Node to the CPU time of their suite.
+  awk 'FILENAME != ARGV[ARGC - 1] { if ($1 == "nodes" && $2 == "used") { name = FILENAME; gsub(/.*\/|\.log$/, "", name); nodes[name] = $3 } next }
+    { seconds = $1; cpu = $2 + $3; sub(/^[0-9]+ [0-9]+ [0-9]+ /, ""); printf "%8d %8d  %s\n", seconds, cpu + nodes[$0], $0 }' \
+    "$logs"/*.log "$logs/times"
+  printf '%8d           in all\n' "$SECONDS"
+  if grep -qs '^took ' "$logs"/suite*.log; then
+    printf '\n== Cluster tests that took 30 seconds or more\n'
+    grep -h '^took ' "$logs"/suite*.log | awk '$2 >= 30 { printf "%8d  %s: %s\n", $2, $4, $5 }' | sort -nr
+  fi
+  if [ -s "$logs/failed" ]; then
+    # Repeat the first lines of each failure, because some systems keep only the end of the output.
+    printf '\n== Why it failed\n'
+    awk 'FNR == 1 || /^The bed at that moment|^stack backtrace|^note: |^failures:/ { left = 0 }
+      /^---- / { left = 6 }
+      NF && left-- > 0' "$logs"/*.log | cut -c 1-300
+    printf '\nfailed: %s\n' "$(paste -sd, "$logs/failed")"
+  fi
+  echo
+  passed=$(count passed) failed=$(count failed)
+  # A step can also fail without a test, such as the linter.
+  [ "$failed" -gt 0 ] || failed=$(wc -l <"$logs/failed")
+  grep -hs '^kubelet[a-z_]*: skipped' "$logs"/suite*.log
+  skipped=$(cat "$logs"/suite*.log 2>/dev/null | grep -c '^test .* ignored$')
+  echo "$passed passed, $failed failed$([ "$skipped" = 0 ] || echo ", $skipped skipped")"
+  [ ! -s "$logs/failed" ] && { [ "$passed" -gt 0 ] || [ "$only" = lint ]; }
+  exit
+}
+
+if [ "$tier" = quick ]; then
+  echo "On two cores, this takes about 30 minutes in a new clone, and about 15 once everything is built."
+  tests/needs.sh demo || exit
+  steps=4
+  prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
+  export HOLDFAST_PROGRAMS=$target/programs/demo
+  prepare 'Build the tests' build_tests
+  step 'Unit and property tests, and the checks of the repository' "${tests[@]}" --quiet
+  step 'A site on a real API server' one_suite_after_the_other
+  finish
 fi
 
-printf '\n== where the time went: seconds, and how many of them a test only waited\n'
-cat "$logs/times" <(grep -h '^took ' "$logs"/*.log) | sort -k2,2nr |
-  awk '$2 >= 5 { printf "%6d %6s  %s %s\n", $2, $4 == "step" ? "" : $3, $4 == "step" ? "" : $4 ":", $5 }' | tr _ ' '
-printf '%6d         in all\n' "$SECONDS"
-passed=$(count passed)
-failed=$(count failed)
-if [ -s "$logs/failed" ]; then
-  # Repeat the first lines of each failure, because some systems keep only the end of the output.
-  printf '\n== why\n'
-  awk 'FNR == 1 || /^The bed at that moment|^stack backtrace|^note: |^failures:/ { left = 0 }
-    /^---- / { left = 6 }
-    NF && left-- > 0' "$logs"/*.log | cut -c 1-300
-  printf '\nfailed: %s\n' "$(paste -sd, "$logs/failed")"
-fi
-echo
-skipped=0
-if grep -hs '^kubelet[a-z_]*: skipped' "$logs/suite kubelet"*.log; then skipped=$(cat "$logs/suite kubelet"*.log | grep -c '^test .* ignored$'); fi
-sed 's/^/skipped for lack of time (make test PART=unit runs it): /' "$logs/not begun"
-skipped=$((skipped + $(wc -l <"$logs/not begun")))
-echo "$passed passed, $failed failed$([ "$skipped" = 0 ] || echo ", $skipped skipped")"
-[ ! -s "$logs/failed" ] && { [ "$passed" -gt 0 ] || [ "$only" = lint ]; }
+runs() { [ "${only:-$1}" = "$1" ]; }
+programs() {
+  if [ "$only" = lint ]; then tests/assets.sh lint; return; fi
+  if runs cluster && tests/cluster/run --check-host >/dev/null; then tests/cluster/programs || return; fi
+  tests/assets.sh
+}
+lint() {
+  # Advisories need a database that is not reachable everywhere, so the workflow checks them.
+  cargo fmt --all --check && "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources &&
+    make --no-print-directory clippy
+}
+case $only in '') steps=5 ;; lint) steps=2 ;; unit | cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
+tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
+export HOLDFAST_CHEAP_ARGON2=1
+prepare 'Get the pinned programs' programs
+if runs lint; then step 'Formatting, dependencies and lints' lint; fi
+[ "$only" = lint ] || prepare 'Build the programs and the tests' build_tests
+if runs unit; then step 'Slow tests, and checks that need further tools' slow_tests; fi
+if runs cluster; then heading 'Cluster suites'; cluster_suites; fi
+finish

@@ -1,9 +1,7 @@
 #!/usr/bin/env bash
 # The tests of the reconciler, optimized, with all that takes too long otherwise: the whole sweeps of faults, every order of
 # events of the models, SCHEDULES simulated schedules (100000), and every seeded bug caught.
-# Usage: tests/simulation.sh [SCHEDULES [PART]]    PART is `tests`, or `long` for those that `cargo test` ignores; else both
-#
-# It reports schedules per second of CPU time, because it runs alongside the suites at the lowest priority.
+# Usage: tests/simulation.sh [SCHEDULES]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=tests/optimized.bash
@@ -14,6 +12,6 @@ begun=$SECONDS
 cargo test "${simulated[@]}" --no-run
 echo "built in $((SECONDS - begun)) s"
 begun=$SECONDS
-[ "${2:-}" = long ] || cargo test "${simulated[@]}" --no-fail-fast
-[ "${2:-}" = tests ] || cargo test "${simulated[@]}" --no-fail-fast -- --ignored --nocapture
+cargo test "${simulated[@]}" --no-fail-fast
+cargo test "${simulated[@]}" --no-fail-fast -- --ignored --nocapture
 echo "ran in $((SECONDS - begun)) s"

@@ -1,11 +1,12 @@
 # shellcheck shell=bash disable=SC2034 # sourced by the scripts that use these
 # The versions of the programs that tests and demos run. tests/src/bed/assets.rs repeats those that the suites name.
 
-# Compiled for `make test`.
+# Compiled for `make ci`.
 kube_version=1.37.2
 helm_version=4.3.1
 newest_garage=2.5.0
 oldest_garage=2.0.0
+argon2_version=0.5.3 # in the lock files of both
 prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
 # Compiled for `make soak`.
 oldest_version=1.34.4

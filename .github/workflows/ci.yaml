@@ -12,7 +12,22 @@ on:
 permissions:
   contents: read
 
+env:
+  CARGO_INCREMENTAL: "0"
+  HOLDFAST_KUBELET: required
+
+# `test`, `lint`, `unit` and `cluster` together are .ci/run.
 jobs:
+  # With no cache of programs, as a newcomer runs it.
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+        with:
+          assets: "false"
+      - run: make test
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -21,7 +36,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           assets: "false"
-      - run: .ci/run PART=lint
+      - run: make ci PART=lint
       - name: Lint the workflows
         run: '"$(tests/conda.sh actionlint-1.7.12 actionlint=1.7.12)/bin/actionlint"'
   # Fills the cache once for the two jobs that follow.
@@ -40,7 +55,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-      - run: .ci/run PART=unit
+      - run: make ci PART=unit
   cluster:
     needs: assets
     runs-on: ubuntu-24.04
@@ -48,7 +63,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-      - run: .ci/run PART=cluster
+      - run: make ci PART=cluster HOLDFAST_CLUSTERS=4
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -19,12 +19,16 @@ jobs:
           - ordinary
           - disruptions
           - simulation
+          - benchmarks
           - memory
           - rollouts
           - disks
+          - replacements
           - removals
           - refills
           - clients
+          - sites
+          - buckets
           - standalone
           - sizes
           - proofs
@@ -44,6 +48,8 @@ jobs:
         with:
           fetch-depth: 0 # tests/public-api.sh builds an earlier commit
       - uses: ./.github/actions/setup
+        with:
+          garage: unmodified
       # Each run takes other random steps. The log shows the seed.
       - run: make soak PART=${{ matrix.part }} MINUTES=30 SEED=${{ github.run_number }}
       - if: failure()

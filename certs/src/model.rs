@@ -586,6 +586,7 @@ impl Model for Rotation {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn at_every_step_of_a_rotation_what_is_served_verifies_and_the_rotation_ends() {
     let begun = Instant::now();
     let never = HasDiscoveries::AllOf(["no such property"].into());

@@ -35,7 +35,7 @@ fn main() {
     let mut criterion = clock::criterion();
     let mut group = criterion.benchmark_group("a step of the proof");
     group.sampling_mode(SamplingMode::Flat);
-    // The short run of `make test` is not optimized, and would take minutes to set up the largest site.
+    // The short run of the soak is not optimized, and would take minutes to set up the largest site.
     let is_short = std::env::args().any(|argument| argument == "--test");
     let sizes: &[usize] = if is_short { &[3, 32] } else { &[3, 32, 256] };
     for &nodes in sizes {

@@ -1,6 +1,5 @@
 //! Tests the chart's alerts and those for the standalone commands with promtool and the cases in `tests/prometheus`. Also checks
 //! their links, and that the operator writes every label value that the alerts select.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,7 +16,6 @@ use serde_json::Value;
 
 /// The files with the cases of the chart's rules, and of [`standalone_rules`].
 const CASES: [&[&str]; 2] = [&["alerts.yaml", "storage.yaml"], &["standalone.yaml"]];
-const MANUAL: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/src/");
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(workspace().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -53,6 +51,7 @@ fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
 }
 
 #[test]
+#[ignore = "ci: it needs promtool"]
 fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     let Some(rules) = rules() else { return };
     let Some(tool) = built(assets::prometheus("promtool")).unwrap() else { return };
@@ -67,7 +66,7 @@ fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     }
 }
 
-/// Runs the test above again, as `tests/run.sh` does, with a cache that lacks a tool.
+/// Runs the test above again, with a cache that lacks a tool.
 #[test]
 fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
     let Some(helm) = built(assets::control_plane("helm", assets::KUBERNETES)).unwrap() else { return };
@@ -78,10 +77,11 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
             let mut test = Command::new(std::env::current_exe().unwrap());
             test.args([
                 "--exact",
-                "every_alert_fires_when_it_should_and_not_when_it_should_not",
+                "alerts::every_alert_fires_when_it_should_and_not_when_it_should_not",
+                "--ignored",
                 "--nocapture",
             ]);
-            test.env("HOLDFAST_NO_BED", "1").env_remove(SKIP_MISSING_TOOLS);
+            test.env_remove(SKIP_MISSING_TOOLS);
             test.env("XDG_CACHE_HOME", empty.path()).env("HOLDFAST_PROGRAMS", programs);
             let output = test.envs(may_skip.then_some((SKIP_MISSING_TOOLS, "1"))).output().unwrap();
             let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -119,8 +119,8 @@ fn every_alert_is_in_the_manual_and_links_to_a_section_that_exists() {
     for rule in [alerts(&rules), alerts(&standalone_rules())].concat() {
         let alert = rule["alert"].as_str().unwrap();
         assert!(listed.contains(&format!("`{alert}`")), "metrics.md lacks {alert}");
-        let link = rule["annotations"]["runbook_url"].as_str().unwrap_or_default();
-        let section = link.strip_prefix(MANUAL).and_then(|link| link.split_once('#'));
+        let link = rule["annotations"]["runbook"].as_str().unwrap_or_default();
+        let section = link.strip_prefix("docs/src/").and_then(|link| link.split_once('#'));
         let (page, anchor) =
             section.unwrap_or_else(|| panic!("{alert}: {link:?} is no section of the manual"));
         assert!(
@@ -164,6 +164,7 @@ fn thresholds_and_links_follow_the_values_and_have_defaults_where_values_are_reu
             alerts(&changed).into_iter().filter(|rule| rule["expr"].as_str().unwrap().contains(" 63 "));
         assert_eq!(using.map(|rule| &rule["alert"]).collect::<Vec<_>>(), [alert]);
     }
+    assert!(alerts(&defaults).iter().all(|rule| rule["annotations"].get("runbook_url").is_none()));
     let own =
         with(&[("runbookBaseUrl", "\"https://docs.example/a%20b/\""), ("runbookExtension", "\".html\"")]);
     assert_eq!(

@@ -1,6 +1,5 @@
 //! The chart, rendered by the real helm over a matrix of values: what it contains, what it must never contain,
 //! and what its schema refuses.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,4 @@
 //! The exit codes and output streams of the commands that need no cluster.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -81,6 +80,7 @@ fn findings(report: &Value) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "ci: it starts the unoptimized program a hundred times"]
 fn lint_reports_on_each_manifest_by_exit_code_text_and_json() {
     let mut wrong = Vec::new();
     let (mut good, mut bad) = (0, 0);

@@ -1,6 +1,5 @@
 //! Runs the queries of the dashboard, the alerts and the manual on a real Prometheus, which scrapes the operator and a recorded
 //! Garage page. Each query must be valid and return data. Each metric must exist, or be known to appear only after an event.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeSet;
 
@@ -63,6 +62,7 @@ async fn garage(servers: &mut JoinSet<()>) -> Target {
 }
 
 #[tokio::test]
+#[ignore = "ci: it needs Prometheus"]
 async fn every_query_of_dashboard_alerts_and_documentation_runs_and_finds_what_it_looks_for() {
     let Some(documents) = template(EVERYTHING).unwrap() else { return };
     let rules = of_kind(&documents, "PrometheusRule")[0]["spec"].clone();

@@ -1,5 +1,4 @@
 //! The scripts behind `make try`, `make demo` and `make test`, on a machine that has only what each test gives it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,8 +8,8 @@ use std::process::{Command, Stdio};
 use holdfast_tests::bed::tools::workspace;
 
 /// What every Linux system has.
-const BASICS: &str = "bash cat chmod cp date dirname env find flock grep head ln mkdir mv readlink realpath rm sed sleep sort \
-                      tail touch tr uname";
+const BASICS: &str = "awk bash cat chmod cp cut date dirname env find flock grep head ln mkdir mktemp mv paste readlink realpath rm \
+                      sed sleep sort tail touch tr uname wc";
 
 /// A mock conda client. It records its arguments, and creates a Garage that reports a commit, as that of conda-forge does.
 const CONDA: &str = r#"echo "$*" >>"$HOME/conda.log"
@@ -130,10 +129,10 @@ fn the_demo_takes_an_installed_control_plane_unless_it_is_too_old() {
 fn missing_packages_are_installed_or_named_in_one_line() {
     let machine = Machine::new();
     machine.program("apt-get", r#"echo "$*" >>"$HOME/apt.log""#);
-    let (ready, output) = machine.run("needs.sh", &["test"], &[]);
+    let (ready, output) = machine.run("needs.sh", &["ci"], &[]);
     let lines: Vec<&str> = output.lines().filter(|line| line.contains("sudo apt-get install")).collect();
     assert!(!ready && lines.len() == 1, "{output}");
-    for package in ["build-essential", "iproute2", "util-linux", "valgrind"] {
+    for package in ["build-essential", "iproute2", "util-linux", "jq"] {
         assert!(lines[0].contains(package), "{output}");
     }
     assert!(output.contains("real kubelets will be skipped: it needs root"), "{output}");
@@ -146,8 +145,20 @@ fn missing_packages_are_installed_or_named_in_one_line() {
 }
 
 #[test]
+fn the_first_tier_asks_for_no_package_that_the_demo_does_not_need() {
+    let machine = Machine::new();
+    for name in ["cc", "setpriv", "unshare", "nsenter", "ip", "make"] {
+        machine.program(name, "");
+    }
+    let (_, output) = machine.run("run.sh", &["quick"], &[]);
+    assert!(output.contains("minutes in a new clone") && output.contains("cargo was run"), "{output}");
+    // The build has failed, and no test has run.
+    assert!(output.trim_end().ends_with("0 passed, 1 failed"), "{output}");
+}
+
+#[test]
 fn a_machine_that_cannot_run_real_kubelets_fails_at_once_where_they_are_required() {
     let machine = Machine::new();
-    let (ready, output) = machine.run("needs.sh", &["test"], &[("HOLDFAST_KUBELET", "required")]);
+    let (ready, output) = machine.run("needs.sh", &["ci"], &[("HOLDFAST_KUBELET", "required")]);
     assert!(!ready && output.contains("cannot run: it needs root"), "{output}");
 }

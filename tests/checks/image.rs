@@ -1,6 +1,5 @@
 //! Unpacks, checks and runs the image that `make image` builds. It contains the test binaries, which match the released ones in
 //! everything that is checked here.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

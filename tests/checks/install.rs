@@ -1,5 +1,4 @@
 //! Installs the programs and builds the image as the manual says, and runs the results.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +9,7 @@ const CLUSTER: &str = "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageClu
                        spec:\n  replication: {factor: 3}\n  storage:\n    replicas: 0\n";
 
 #[test]
-#[ignore = "it builds the operator once more, with every dependency: make soak runs it"]
+#[ignore = "soak: it builds the operator once more, with every dependency"]
 fn cargo_installs_from_git_what_works_without_a_checkout() {
     let folder = tempfile::tempdir().unwrap();
     let installed = Command::new(env!("CARGO"))
@@ -43,7 +42,7 @@ fn cargo_installs_from_git_what_works_without_a_checkout() {
 }
 
 #[test]
-#[ignore = "it builds the programs with the release profile: make soak runs it"]
+#[ignore = "soak: it builds the programs with the release profile"]
 fn make_image_leaves_the_archive_and_both_programs() {
     let output = Command::new("make").arg("image").current_dir(workspace()).output().unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -1,5 +1,4 @@
 //! Test environments are isolated from each other, and leave nothing behind however they end.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

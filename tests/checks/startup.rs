@@ -1,9 +1,10 @@
 //! Measures the operator's startup time and its resource use with one idle site. `make bench` runs it with a release build.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::cast_precision_loss)]
+#![allow(clippy::cast_precision_loss)]
 
 use std::time::Duration;
 
 use holdfast_tests::mock_cluster::MockCluster;
+use holdfast_tests::times::let_pass;
 
 const ROUNDS: usize = 3;
 /// Every cluster has been reconciled by then.
@@ -17,7 +18,7 @@ async fn the_operator_serves_once_ready_and_its_idle_memory_is_printed() {
         ready.push(operator.ready_after);
         // Ready means that a handshake is answered now, not soon.
         tokio::net::TcpStream::connect(operator.webhooks).await.unwrap();
-        tokio::time::sleep(IDLE).await;
+        let_pass(IDLE).await;
         idle.push(operator.resident().unwrap());
     }
     ready.sort();

@@ -1,5 +1,4 @@
 //! The operator's traces reach a real collector. A faulty collector affects nothing, and no span is created without one.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -183,7 +182,7 @@ async fn the_spans_of_requests_and_of_a_reconcile_reach_a_collector() {
     client.post(operator.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
     let (_, well) = operator.end().await.unwrap();
     assert!(well, "{}", operator.log());
-    let requests = crate::spans(&sent).iter().filter(|span| span.name == "webhook request").count();
+    let requests = self::spans(&sent).iter().filter(|span| span.name == "webhook request").count();
     assert_eq!(requests, 5);
     assert!(!operator.log().contains("webhook request"), "a span in the log:\n{}", operator.log());
     assert!(!operator.log().contains("does not accept spans"), "{}", operator.log());

@@ -1,7 +1,9 @@
 //! The chart, rendered by the real helm.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -28,7 +30,16 @@ pub const EVERYTHING: &[&str] = &[
 /// # Errors
 /// Helm's error, for example by the schema.
 pub fn template(values: &[&str]) -> Result<Option<Vec<Value>>> {
-    template_of(&tools::chart(), values)
+    // Many tests ask for the same values, and Helm needs a second for each rendering.
+    static RENDERED: Mutex<BTreeMap<String, Vec<Value>>> = Mutex::new(BTreeMap::new());
+    let rendered = || RENDERED.lock().unwrap_or_else(PoisonError::into_inner);
+    let key = format!("{values:?}");
+    if let Some(objects) = rendered().get(&key) {
+        return Ok(Some(objects.clone()));
+    }
+    let objects = template_of(&tools::chart(), values)?;
+    rendered().extend(objects.clone().map(|objects| (key, objects)));
+    Ok(objects)
 }
 
 /// The same of a copy of the chart.

@@ -18,7 +18,7 @@ use crate::load::Store;
 use crate::times::sleep;
 
 const MIB: u64 = 1 << 20;
-/// Long enough for a machine that is compiling at the same time.
+/// Long enough for a machine that runs other suites too.
 const UP_WITHIN: Duration = Duration::from_secs(240);
 /// The interval for polling Garage. Checking the token costs it 30 ms of CPU time per call.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -463,7 +463,7 @@ async fn wait_replicas(bed: &Bed) -> Result<()> {
     bed.wait_serving(STEP_TIMEOUT).await
 }
 
-/// Asks for a new CA, and waits until the replicas serve certificates of it.
+/// Asks for a new CA, and leaves the replicas the time to serve certificates of it.
 async fn rotate(bed: &Bed, token: &str) -> Result<()> {
     let secrets: Api<Secret> = Api::namespaced(bed.client.clone(), NAMESPACE);
     let value = |secret: &Secret, key: &str| Some(secret.data.as_ref()?.get(key)?.0.clone());

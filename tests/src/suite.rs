@@ -1,9 +1,9 @@
-//! A suite: tests that run in sequence in one test environment, with the usual Rust test output.
+//! A suite: tests that share one test environment, with the usual Rust test output.
 //!
-//! ```ignore
-//! fn main() -> std::process::ExitCode {
-//!     suite::run("bed", &bed::Options::default(), vec![
-//!         test!(a_service_account_token_is_issued),
+//! ```text
+//! pub fn suite() -> Suite {
+//!     Suite::sequence(bed::Options::default(), vec![
+//!         test!(Ci, a_service_account_token_is_issued),
 //!     ])
 //! }
 //!
@@ -21,7 +21,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use tokio::runtime::Runtime;
 use tokio::sync::OnceCell;
 
-use crate::bed::{self, Bed};
+use crate::bed::{self, Bed, kubelets};
 use crate::error::Error;
 use crate::times::Times;
 
@@ -29,76 +29,181 @@ use crate::times::Times;
 pub type TestResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 /// A test's body.
 pub type Body = Box<dyn FnOnce(Arc<Bed>) -> Pin<Box<dyn Future<Output = TestResult> + Send>> + Send>;
+/// The body of a test that starts its own Garage processes, without Kubernetes.
+pub type StandaloneBody = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = TestResult>>> + Send>;
 
-/// If this is set, cluster suites do nothing, so that only the other tests run.
-pub(crate) const NO_BED: &str = "HOLDFAST_NO_BED";
-/// `2/3`: only the second third of the suite's tests, so that its parts run beside each other.
-const PART: &str = "HOLDFAST_PART";
 /// The timeout of a test, so that one that hangs does not block the suite.
 const LIMIT: Duration = Duration::from_secs(1200);
 /// The timeout with production waits, and for benchmarks that fill whole disks.
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
 
+/// The first command that runs a test. The soak also runs the tests of the two tiers before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Tier {
+    /// `make test`. It needs no root, and runs on any supported Kubernetes and Garage.
+    Quick,
+    /// `make ci`.
+    Ci,
+    /// `make soak`.
+    Soak,
+    /// `make bench`: a measurement.
+    Bench,
+}
+
 /// One test of a suite.
-pub struct Test {
+pub struct Test<B = Body> {
     /// A sentence, with underscores.
     pub name: &'static str,
+    /// When it runs.
+    pub tier: Tier,
     /// What it does.
-    pub body: Body,
+    pub body: B,
 }
 
-/// Makes a [`Test`] of an `async fn(Arc<Bed>) -> TestResult`; its name is the function's.
+/// Makes a [`Test`] of a [`Tier`] and an `async fn(Arc<Bed>) -> TestResult`; its name is the function's.
 #[macro_export]
 macro_rules! test {
-    ($function:ident) => {
-        $crate::suite::Test { name: stringify!($function), body: Box::new(|bed| Box::pin($function(bed))) }
-    };
+    ($tier:ident, $function:ident) => {{
+        let body: $crate::suite::Body = Box::new(|bed| Box::pin($function(bed)));
+        $crate::suite::Test { name: stringify!($function), tier: $crate::suite::Tier::$tier, body }
+    }};
 }
 
-/// Runs a suite inside a test environment of its own. The test environment is started with the first test that runs; listing tests
-/// starts nothing. When a test failed, the test environment's state is printed and its logs are kept.
-pub fn run(suite: &str, options: &bed::Options, tests: Vec<Test>) -> ExitCode {
-    // The tests share one test environment and change it.
-    run_parallel(suite, options, 1, tests)
+/// Tests, and how they run. The test environment starts with the first test. After a failure, its state is printed and its logs
+/// are kept.
+pub struct Suite(Kind);
+
+enum Kind {
+    Independent { options: bed::Options, at_once: usize, tests: Vec<Test> },
+    Scenario { options: bed::Options, has_real_kubelets: bool, tests: Vec<Test> },
+    Standalone(Vec<Test<StandaloneBody>>),
 }
 
-/// Like [`run`], for tests that build on each other. Selecting a test also runs those before it.
-pub fn run_scenario(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -> ExitCode {
-    let mut arguments = Arguments::from_args();
-    let names: Vec<_> = tests.iter().map(|test| test.name).collect();
-    tests.truncate(needed(&names, &arguments));
-    arguments.filter = None;
-    run_with(suite, options, 1, tests, arguments)
+impl Suite {
+    /// Tests that run one after the other. Each can also run without the others.
+    pub fn sequence(options: bed::Options, tests: Vec<Test>) -> Self {
+        Self::parallel(options, 1, tests)
+    }
+
+    /// Independent tests, of which at most `at_once` run concurrently.
+    pub fn parallel(options: bed::Options, at_once: usize, tests: Vec<Test>) -> Self {
+        Self(Kind::Independent { options, at_once, tests })
+    }
+
+    /// Tests that build on each other. Selecting a test by name also runs those before it.
+    pub fn scenario(options: bed::Options, tests: Vec<Test>) -> Self {
+        Self(Kind::Scenario { options, has_real_kubelets: false, tests })
+    }
+
+    /// A scenario on real kubelets. On a machine that cannot run them, it says why and reports its tests as ignored.
+    pub fn on_real_kubelets(tests: Vec<Test>) -> Self {
+        Self(Kind::Scenario { options: bed::Options::default(), has_real_kubelets: true, tests })
+    }
+
+    /// Independent tests without Kubernetes, two at a time.
+    pub fn standalone(tests: Vec<Test<StandaloneBody>>) -> Self {
+        Self(Kind::Standalone(tests))
+    }
+
+    /// The tier and the name of each test.
+    pub fn tests(&self) -> Vec<(Tier, &'static str)> {
+        match &self.0 {
+            Kind::Independent { tests, .. } | Kind::Scenario { tests, .. } => {
+                tests.iter().map(|test| (test.tier, test.name)).collect()
+            }
+            Kind::Standalone(tests) => tests.iter().map(|test| (test.tier, test.name)).collect(),
+        }
+    }
+
+    /// Runs the tests of a tier, or of all tiers, that the command line selects. Selecting none is an error.
+    pub fn run(self, suite: &str, tier: Option<Tier>) -> ExitCode {
+        let mut arguments = Arguments::from_args();
+        let is_scenario = matches!(self.0, Kind::Scenario { .. });
+        let names = selected(&self.tests(), tier, is_scenario, &arguments);
+        if names.is_empty() {
+            eprintln!("{suite}: no test matches; `make suite` lists the tests of each suite");
+            return ExitCode::FAILURE;
+        }
+        arguments.filter = None;
+        if arguments.list {
+            return without_running(&names, &arguments);
+        }
+        match self.0 {
+            Kind::Independent { options, at_once, tests } => {
+                run_in_a_bed(suite, &options, only(tests, &names), &with_threads(arguments, at_once))
+            }
+            Kind::Scenario { options, has_real_kubelets, tests } => {
+                match if has_real_kubelets { kubelets::supervise() } else { Ok(None) } {
+                    Ok(None) => {
+                        run_in_a_bed(suite, &options, only(tests, &names), &with_threads(arguments, 1))
+                    }
+                    Ok(Some(why)) => {
+                        println!("{suite}: skipped: {why}");
+                        without_running(&names, &arguments)
+                    }
+                    Err(error) => {
+                        eprintln!("{suite}: the suite cannot run: {error}");
+                        ExitCode::FAILURE
+                    }
+                }
+            }
+            Kind::Standalone(tests) => {
+                run_standalone(suite, only(tests, &names), &with_threads(arguments, 2))
+            }
+        }
+    }
 }
 
-/// How many tests of a scenario must run, up to and including the last selected one.
-fn needed(names: &[&str], arguments: &Arguments) -> usize {
+/// The names of the tests to run. In a scenario, a filter selects every test up to the last one that matches.
+fn selected(
+    tests: &[(Tier, &'static str)],
+    tier: Option<Tier>,
+    is_scenario: bool,
+    arguments: &Arguments,
+) -> Vec<&'static str> {
+    let in_tier = tests.iter().filter(|(its, _)| tier.is_none_or(|tier| tier == *its));
+    let mut names: Vec<&str> = in_tier.map(|(_, name)| *name).collect();
     let is_asked = |name: &&str| !arguments.is_filtered_out(&Trial::test(*name, || Ok(())));
-    names.iter().rposition(is_asked).map_or(0, |last| last + 1)
+    if is_scenario {
+        names.truncate(names.iter().rposition(is_asked).map_or(0, |last| last + 1));
+    } else {
+        names.retain(is_asked);
+    }
+    names
 }
 
-/// Like [`run`], for independent tests with a site each. At most `at_once` run concurrently.
-pub fn run_parallel(suite: &str, options: &bed::Options, at_once: usize, tests: Vec<Test>) -> ExitCode {
-    let tests = part(tests, std::env::var(PART).ok().as_deref());
-    run_with(suite, options, at_once, tests, Arguments::from_args())
+fn only<B>(mut tests: Vec<Test<B>>, names: &[&str]) -> Vec<Test<B>> {
+    tests.retain(|test| names.contains(&test.name));
+    tests
 }
 
-fn run_with(
-    suite: &str,
-    options: &bed::Options,
-    at_once: usize,
-    tests: Vec<Test>,
-    mut arguments: Arguments,
-) -> ExitCode {
-    arguments.test_threads = Some(arguments.test_threads.map_or(at_once, |given| given.min(at_once)));
-    if arguments.list {
-        let trials = tests.into_iter().map(|test| Trial::test(test.name, || Ok(()))).collect();
-        return libtest_mimic::run(&arguments, trials).exit_code();
-    }
-    if std::env::var_os(NO_BED).is_some() {
-        println!("{suite}: not run, {NO_BED} is set");
-        return ExitCode::SUCCESS;
-    }
+fn with_threads(mut arguments: Arguments, at_most: usize) -> Arguments {
+    arguments.test_threads = Some(arguments.test_threads.map_or(at_most, |given| given.min(at_most)));
+    arguments
+}
+
+/// Lists the tests, or reports them as ignored.
+fn without_running(names: &[&str], arguments: &Arguments) -> ExitCode {
+    let ignored = |name: &&str| Trial::test(*name, || Err("skipped".into())).with_ignored_flag(true);
+    libtest_mimic::run(arguments, names.iter().map(ignored).collect()).exit_code()
+}
+
+fn run_standalone(suite: &str, tests: Vec<Test<StandaloneBody>>, arguments: &Arguments) -> ExitCode {
+    let times = Arc::new(Times::default());
+    let trial = |test: Test<StandaloneBody>| {
+        let times = times.clone();
+        Trial::test(test.name, move || {
+            let runtime =
+                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+            Ok(runtime.block_on(times.of(test.name, (test.body)()))?)
+        })
+    };
+    let conclusion = libtest_mimic::run(arguments, tests.into_iter().map(trial).collect());
+    print!("{}", times.lines(suite));
+    conclusion.exit_code()
+}
+
+fn run_in_a_bed(suite: &str, options: &bed::Options, tests: Vec<Test>, arguments: &Arguments) -> ExitCode {
     let root = bed::enter();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => Arc::new(runtime),
@@ -117,7 +222,7 @@ fn run_with(
             Trial::test(test.name, move || run_one(&runtime, &bed, root, options, &times, test))
         })
         .collect();
-    let conclusion = libtest_mimic::run(&arguments, trials);
+    let conclusion = libtest_mimic::run(arguments, trials);
     print!("{}", times.lines(suite));
     if conclusion.has_failed() && bed.get().is_some_and(Result::is_ok) {
         let kept = bed::beside_the_program("bed-logs").join(suite);
@@ -127,17 +232,6 @@ fn run_with(
         }
     }
     conclusion.exit_code()
-}
-
-/// The selected part of the tests, or all of them if the selection is missing or invalid.
-fn part<T>(mut tests: Vec<T>, asked: Option<&str>) -> Vec<T> {
-    let asked = asked.and_then(|asked| asked.split_once('/'));
-    let numbers = asked.and_then(|(part, of)| Some((part.parse::<usize>().ok()?, of.parse::<usize>().ok()?)));
-    let Some((part, of)) = numbers.filter(|(part, of)| (1..=*of).contains(part)) else { return tests };
-    let length = tests.len().div_ceil(of);
-    let mut rest = tests.split_off(tests.len().min(length * (part - 1)));
-    rest.truncate(length);
-    rest
 }
 
 fn run_one(
@@ -188,29 +282,34 @@ fn panic_text(error: tokio::task::JoinError) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Arguments, needed, part};
+    use super::{Arguments, Tier, selected};
 
-    #[test]
-    fn a_test_of_a_scenario_runs_after_those_before_it() {
-        let scenario = ["a_site_comes_up", "a_disk_is_swapped", "all_is_there"];
-        for (words, wanted) in
-            [("", 3), ("disk", 2), ("a_", 2), ("site", 1), ("disk --exact", 0), ("nothing", 0)]
-        {
-            let arguments = Arguments::from_iter(["suite"].into_iter().chain(words.split_whitespace()));
-            assert_eq!(needed(&scenario, &arguments), wanted, "{words}");
-        }
+    const TESTS: [(Tier, &str); 3] =
+        [(Tier::Ci, "a_site_comes_up"), (Tier::Soak, "a_disk_is_swapped"), (Tier::Ci, "all_is_there")];
+
+    /// The positions of the selected tests.
+    fn positions(tier: Option<Tier>, is_scenario: bool, words: &str) -> Vec<usize> {
+        let arguments = Arguments::from_iter(["suite"].into_iter().chain(words.split_whitespace()));
+        let names = selected(&TESTS, tier, is_scenario, &arguments);
+        (0..TESTS.len()).filter(|at| names.contains(&TESTS[*at].1)).collect()
     }
 
     #[test]
-    fn the_parts_of_a_suite_are_all_of_it() {
-        let all: Vec<u32> = (0..11).collect();
-        for of in 1..13 {
-            let parts: Vec<u32> =
-                (1..=of).flat_map(|n| part(all.clone(), Some(&format!("{n}/{of}")))).collect();
-            assert_eq!(parts, all, "{of}");
+    fn a_test_of_a_scenario_runs_after_those_before_it() {
+        for (words, wanted) in
+            [("", 3), ("disk", 2), ("a_", 2), ("site", 1), ("disk --exact", 0), ("nothing", 0)]
+        {
+            assert_eq!(positions(None, true, words), (0..wanted).collect::<Vec<_>>(), "{words}");
         }
-        for asked in [None, Some("0/2"), Some("3/2"), Some("x")] {
-            assert_eq!(part(all.clone(), asked), all, "{asked:?}");
+        assert_eq!(positions(None, false, "disk"), [1]);
+    }
+
+    #[test]
+    fn a_tier_selects_its_tests_wherever_they_are_in_the_suite() {
+        for is_scenario in [false, true] {
+            assert_eq!(positions(Some(Tier::Ci), is_scenario, ""), [0, 2]);
+            assert_eq!(positions(Some(Tier::Soak), is_scenario, ""), [1]);
+            assert_eq!(positions(Some(Tier::Ci), is_scenario, "disk"), [0; 0]);
         }
     }
 }

@@ -20,9 +20,15 @@ pub async fn waiting<T>(what: impl Future<Output = T>) -> T {
     result
 }
 
-/// A pause, counted as a wait.
+/// The pause between two polls, counted as a wait. A check fails for a test that sleeps outside of a loop.
 pub async fn sleep(time: Duration) {
     waiting(tokio::time::sleep(time)).await;
+}
+
+/// Lets time pass where time itself is the input: the length of an outage, a timer that must expire, or a window of measurement. A
+/// slow machine must not be able to fail the assertion that follows. To give something time to happen, wait for its condition.
+pub async fn let_pass(time: Duration) {
+    sleep(time).await;
 }
 
 /// For how long any of these waits lasted: a test of two sites waits for both at once.

@@ -1,18 +1,16 @@
 //! Tests the node agent against a real control plane: what a Pod sees, and what is reported to the API server in which order. The
 //! other suites depend on it behaving like a kubelet.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::agent::{Agent, AgentConfig, Image, ImageTable, PodInfo};
 use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::network::connect_in;
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, ContainerStatus, Event, Namespace, Node, Pod};
@@ -24,31 +22,30 @@ use tokio::sync::OnceCell;
 
 const SOON: Duration = Duration::from_secs(60);
 
-fn main() -> ExitCode {
-    suite::run(
-        "agent",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_node_is_registered_and_turns_ready),
-            test!(a_pod_sees_its_environment_its_files_and_its_own_address),
-            test!(a_garage_runs_with_its_configuration_at_its_true_path),
-            test!(a_missing_marker_keeps_the_pod_from_starting_until_it_is_there),
-            test!(an_unknown_image_is_named_and_the_pod_waits),
-            test!(what_the_agent_does_not_do_is_refused_aloud),
-            test!(a_crashing_container_is_started_again_with_back_off_and_counted),
-            test!(a_killed_process_is_started_again_with_its_exit_code_kept),
-            test!(a_deleted_pod_ends_gently_and_its_object_goes_last),
-            test!(a_process_that_ignores_sigterm_is_killed_after_its_grace_period),
-            test!(a_pod_whose_object_was_removed_by_force_still_ends),
-            test!(a_security_context_is_applied_or_reported_as_not_applied),
-            test!(a_node_that_is_cut_off_still_starts_its_containers_again),
-            test!(init_containers_run_one_after_the_other_before_the_rest),
-            test!(a_pod_that_may_end_ends_with_its_phase),
-            test!(a_probe_makes_a_container_ready_and_unready_and_restarts_it),
-            test!(an_idle_pod_is_not_written_again),
-            test!(a_changed_config_map_reaches_its_volume),
-            test!(a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart),
-            test!(a_node_without_power_falls_silent_and_comes_back_with_new_addresses),
+            test!(Soak, a_node_is_registered_and_turns_ready),
+            test!(Soak, a_pod_sees_its_environment_its_files_and_its_own_address),
+            test!(Soak, a_garage_runs_with_its_configuration_at_its_true_path),
+            test!(Soak, a_missing_marker_keeps_the_pod_from_starting_until_it_is_there),
+            test!(Soak, an_unknown_image_is_named_and_the_pod_waits),
+            test!(Soak, what_the_agent_does_not_do_is_refused_aloud),
+            test!(Soak, a_crashing_container_is_started_again_with_back_off_and_counted),
+            test!(Soak, a_killed_process_is_started_again_with_its_exit_code_kept),
+            test!(Soak, a_deleted_pod_ends_gently_and_its_object_goes_last),
+            test!(Soak, a_process_that_ignores_sigterm_is_killed_after_its_grace_period),
+            test!(Soak, a_pod_whose_object_was_removed_by_force_still_ends),
+            test!(Soak, a_security_context_is_applied_or_reported_as_not_applied),
+            test!(Soak, a_node_that_is_cut_off_still_starts_its_containers_again),
+            test!(Soak, init_containers_run_one_after_the_other_before_the_rest),
+            test!(Soak, a_pod_that_may_end_ends_with_its_phase),
+            test!(Soak, a_probe_makes_a_container_ready_and_unready_and_restarts_it),
+            test!(Soak, an_idle_pod_is_not_written_again),
+            test!(Soak, a_changed_config_map_reaches_its_volume),
+            test!(Soak, a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart),
+            test!(Soak, a_node_without_power_falls_silent_and_comes_back_with_new_addresses),
         ],
     )
 }
@@ -668,11 +665,23 @@ async fn a_probe_makes_a_container_ready_and_unready_and_restarts_it(bed: Arc<Be
     Ok(())
 }
 
+/// Waits until a Node has renewed its Lease this often. Every agent that runs has then done all of its periodic work.
+async fn heartbeats(bed: &Bed, node: &str, count: usize) -> TestResult {
+    let leases: Api<Lease> = Api::namespaced(bed.client.clone(), "kube-node-lease");
+    let mut versions = std::collections::BTreeSet::new();
+    holdfast_tests::bed::wait::until(leases, "heartbeats", Duration::from_secs(120), |seen| {
+        versions.insert(seen.get(node).ok_or("no Lease")?.resource_version());
+        if versions.len() > count { Ok(()) } else { Err(format!("only {versions:?}")) }
+    })
+    .await?;
+    Ok(())
+}
+
 async fn an_idle_pod_is_not_written_again(bed: Arc<Bed>) -> TestResult {
     let test = begin(&bed, "idle").await;
     test.create(shell_pod("p", "kn-1", "sleep 1000", |_| {})).await;
     let pod = test.until("p", "a ready pod", is_ready).await;
-    holdfast_tests::times::sleep(Duration::from_secs(8)).await;
+    heartbeats(&bed, "kn-1", 2).await?;
     assert_eq!(test.pods.get("p").await?.resource_version(), pod.resource_version());
     Ok(())
 }
@@ -726,7 +735,7 @@ async fn a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart(bed: Arc<Bed>) 
     bed.network.set_node_link("kn-2", false)?;
     assert!(!reaches("a", "b") && reaches("b", "c"));
     test.delete("c").await;
-    holdfast_tests::times::sleep(Duration::from_secs(3)).await;
+    heartbeats(&bed, "kn-1", 2).await?;
     assert!(test.pods.get("c").await.is_ok(), "a Node that is cut off does not hear of a deletion");
     assert!(test.site.agents[1].pid_of("cables", "c").is_some());
     bed.network.set_node_link("kn-2", true)?;
@@ -746,7 +755,7 @@ async fn a_node_without_power_falls_silent_and_comes_back_with_new_addresses(bed
     assert!(agent.pods().is_empty() && !agent.is_online());
     let leases: Api<Lease> = Api::namespaced(bed.client.clone(), "kube-node-lease");
     let renewed = leases.get("kn-2").await?.spec.unwrap().renew_time;
-    holdfast_tests::times::sleep(Duration::from_secs(7)).await;
+    heartbeats(&bed, "kn-1", 2).await?;
     assert_eq!(leases.get("kn-2").await?.spec.unwrap().renew_time, renewed);
     assert_eq!(
         test.pods.get("p").await?.resource_version(),

@@ -1,9 +1,7 @@
 //! Tests the test environment itself, without the operator: the control plane, Nodes that run Pods, network and disk faults, and a
 //! Garage site from hand-written manifests.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +10,7 @@ use holdfast_tests::bed::{self, Bed, Component, Disks, wait};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::proxy::{AdminProxy, Fault};
 use holdfast_tests::site::{Member, Site};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Event, Pod};
@@ -23,27 +21,26 @@ use serde_json::{Value, json};
 const MINUTE: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "bed",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(the_api_server_has_the_version_that_was_asked_for),
-            test!(a_killed_api_server_comes_back_with_everything_it_had),
-            test!(an_api_server_that_hangs_answers_nothing_until_it_goes_on),
-            test!(a_token_of_a_service_account_is_that_account),
-            test!(serve_names_what_is_missing_at_its_start),
-            test!(garage_runs_in_the_pods_of_a_daemon_set_and_keeps_objects),
-            test!(a_dead_garage_is_started_again_and_the_load_sees_no_loss),
-            test!(a_pulled_cable_is_seen_by_garage_and_by_kubernetes),
-            test!(two_members_that_cannot_reach_each_other_are_both_reached_by_the_third),
-            test!(a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile),
-            test!(an_admin_api_can_refuse_delay_hang_and_lie),
-            test!(a_full_disk_has_no_free_space_and_a_freed_one_has),
-            test!(a_disk_can_disappear_under_the_running_garage),
-            test!(a_new_data_disk_under_old_metadata_is_taken_once_garage_forgot_the_old_one),
-            test!(single_blocks_can_be_removed_and_corrupted),
-            test!(a_pod_does_not_start_on_a_disk_that_is_not_mounted),
+            test!(Soak, the_api_server_has_the_version_that_was_asked_for),
+            test!(Soak, a_killed_api_server_comes_back_with_everything_it_had),
+            test!(Soak, an_api_server_that_hangs_answers_nothing_until_it_goes_on),
+            test!(Soak, a_token_of_a_service_account_is_that_account),
+            test!(Soak, serve_names_what_is_missing_at_its_start),
+            test!(Soak, garage_runs_in_the_pods_of_a_daemon_set_and_keeps_objects),
+            test!(Soak, a_dead_garage_is_started_again_and_the_load_sees_no_loss),
+            test!(Soak, a_pulled_cable_is_seen_by_garage_and_by_kubernetes),
+            test!(Soak, two_members_that_cannot_reach_each_other_are_both_reached_by_the_third),
+            test!(Soak, a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile),
+            test!(Soak, an_admin_api_can_refuse_delay_hang_and_lie),
+            test!(Soak, a_full_disk_has_no_free_space_and_a_freed_one_has),
+            test!(Soak, a_disk_can_disappear_under_the_running_garage),
+            test!(Soak, a_new_data_disk_under_old_metadata_is_taken_once_garage_forgot_the_old_one),
+            test!(Soak, single_blocks_can_be_removed_and_corrupted),
+            test!(Soak, a_pod_does_not_start_on_a_disk_that_is_not_mounted),
         ],
     )
 }
@@ -322,6 +319,7 @@ async fn an_admin_api_can_refuse_delay_hang_and_lie(bed: Arc<Bed>) -> TestResult
     Ok(())
 }
 
+#[allow(clippy::unused_async, reason = "every test of a suite is async")]
 async fn a_full_disk_has_no_free_space_and_a_freed_one_has(bed: Arc<Bed>) -> TestResult {
     let data = site().pools[0].data();
     let before = bed.disks.available("kn-1", &data)?;
@@ -393,6 +391,7 @@ async fn a_new_data_disk_under_old_metadata_is_taken_once_garage_forgot_the_old_
     Ok(())
 }
 
+#[allow(clippy::unused_async, reason = "every test of a suite is async")]
 async fn single_blocks_can_be_removed_and_corrupted(bed: Arc<Bed>) -> TestResult {
     let data = site().pools[0].data();
     let blocks = bed.disks.blocks("kn-2", &data)?;

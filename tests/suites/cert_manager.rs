@@ -1,14 +1,12 @@
 //! The chart with `certs.source: cert-manager`, and cert-manager's real controllers. It needs `tests/assets.sh cert-manager`.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::daemon::Daemon;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::operator::NAMESPACE;
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Result, test};
 use tokio::time::Instant;
@@ -17,15 +15,14 @@ const WITHIN: Duration = Duration::from_secs(240);
 const OBJECT: &str = r#"{"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"name": "handle"},
   "spec": {"connectTo": {"adminApiEndpoint": "http://elsewhere:3903"}, "maintenance": {"suspended": true}}}"#;
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "cert_manager",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(the_webhooks_answer_as_soon_as_the_chart_is_installed),
-            test!(a_renewed_certificate_is_served_without_a_failed_request),
-            test!(a_renewed_authority_fails_no_request),
-            test!(an_installation_can_change_between_both_sources),
+            test!(Soak, the_webhooks_answer_as_soon_as_the_chart_is_installed),
+            test!(Soak, a_renewed_certificate_is_served_without_a_failed_request),
+            test!(Soak, a_renewed_authority_fails_no_request),
+            test!(Soak, an_installation_can_change_between_both_sources),
         ],
     )
 }

@@ -1,9 +1,7 @@
 //! Every endpoint of a site's Service answers correctly while members stop and start.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,7 +11,7 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::{Member, Pool, Site};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -30,15 +28,15 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const ENDPOINT_DELAY: Duration = Duration::from_secs(2);
 const OBJECT: &str = "known-40000";
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "clients",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
             test!(
+                Soak,
                 every_endpoint_serves_through_a_hold_a_swap_and_a_refill_on_the_newest_and_the_oldest_garage
             ),
-            test!(the_service_keeps_serving_while_the_operator_is_down),
+            test!(Soak, the_service_keeps_serving_while_the_operator_is_down),
         ],
     )
 }
@@ -84,6 +82,15 @@ impl Reader {
             wrong
         });
         Ok(Self { stop, read, task })
+    }
+
+    /// Waits for this many further responses.
+    async fn reads(&self, more: usize) {
+        let (wanted, deadline) = (self.read.load(Ordering::Relaxed) + more, Instant::now() + STEP_TIMEOUT);
+        while self.read.load(Ordering::Relaxed) < wanted {
+            assert!(Instant::now() < deadline, "fewer than {more} answers");
+            sleep(Duration::from_millis(200)).await;
+        }
     }
 
     /// Asserts that there were responses and that all were correct. After a peer fails silently, one may take an RPC timeout.
@@ -190,7 +197,7 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     site.annotate(bed, HOLD, None).await?;
     site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
     // It runs without a role and without keys until the administrator acts.
-    sleep(Duration::from_secs(20)).await;
+    bed.wait_until_idle(site, STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes[..2]).await?;
     site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
     site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
@@ -231,7 +238,7 @@ async fn the_service_keeps_serving_while_the_operator_is_down(bed: Arc<Bed>) -> 
     // One machine fails silently, and one Pod is deleted. Kubernetes removes both endpoints without the operator.
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &members[1].pod]).await?;
     sent_to(&bed, &site, &["kn-01", "kn-03"]).await?;
-    sleep(Duration::from_secs(20)).await;
+    reader.reads(100).await;
     reader.all_right().await;
     scale("2").await?;
     sent_to(&bed, &site, &["kn-01", "kn-02", "kn-03"]).await

@@ -1,36 +1,29 @@
 //! Corrupt blocks on members on claims: what shows them, and the proof of content.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-#[path = "claims/steps.rs"]
-#[allow(dead_code, reason = "other suites use the rest")]
-mod steps;
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::disks::Disks;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
 use holdfast_tests::site::{Member, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 
 const OBJECTS: usize = 20;
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 
-fn main() -> ExitCode {
-    suite::run(
-        "content",
-        &bed::Options { long_tests: true, ..bed::Options::default() },
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
-            test!(corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible),
-            test!(the_last_intact_copy_is_passed_on_before_its_disk_is_replaced),
+            test!(Ci, corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible),
+            test!(Soak, the_last_intact_copy_is_passed_on_before_its_disk_is_replaced),
         ],
     )
 }

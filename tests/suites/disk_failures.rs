@@ -1,8 +1,6 @@
 //! Each kind of disk failure, on its own site: the member is held without a proof, the others are verified, the disk is swapped,
 //! and every object is read back. `make soak` runs it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +8,7 @@ use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{REPLACE, VERIFY};
 use holdfast_tests::site::{Member, Pool, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -27,18 +25,17 @@ const OBJECTS: u64 = 40;
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
-fn main() -> ExitCode {
-    suite::run_parallel(
-        "disk_failures",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::parallel(
+        bed::Options::default(),
         3,
         vec![
-            test!(a_data_disk_turns_read_only_on_the_oldest_garage),
-            test!(a_data_disk_is_gone_under_a_garage_with_sqlite),
-            test!(a_member_ends_at_every_start),
-            test!(with_factor_2_a_member_ends_at_every_start),
-            test!(the_broken_member_has_the_only_copies_of_some_blocks),
-            test!(a_full_disk_is_copied_to_a_larger_one),
+            test!(Soak, a_data_disk_turns_read_only_on_the_oldest_garage),
+            test!(Soak, a_data_disk_is_gone_under_a_garage_with_sqlite),
+            test!(Soak, a_member_ends_at_every_start),
+            test!(Soak, with_factor_2_a_member_ends_at_every_start),
+            test!(Soak, the_broken_member_has_the_only_copies_of_some_blocks),
+            test!(Soak, a_full_disk_is_copied_to_a_larger_one),
         ],
     )
 }

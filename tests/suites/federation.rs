@@ -1,8 +1,6 @@
 //! A Writer and a Follower of one Garage layout, each with its own control plane. Each repairs its own nodes, and learns about the
 //! other only from Garage. Their GarageClusters have the same name and namespace, as they would with a shared Git repository.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +9,7 @@ use holdfast_tests::load::Load;
 use holdfast_tests::repairs::Launches;
 use holdfast_tests::service::{VERIFY, answered};
 use holdfast_tests::site::{Member, Pool, Site, condition, yaml};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use kube::ResourceExt as _;
@@ -25,14 +23,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const PROOF: Duration = Duration::from_secs(800);
 const REPLICATED: &str = "FullyReplicated";
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "federation",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
-            test!(a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes),
-            test!(a_site_is_not_verified_while_a_node_of_another_site_is_unreachable),
+            test!(Ci, two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
+            test!(Ci, a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes),
+            test!(Soak, a_site_is_not_verified_while_a_node_of_another_site_is_unreachable),
         ],
     )
 }
@@ -161,8 +158,8 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
         site.annotate(bed, VERIFY, Some("without-a-role")).await?;
         site.wait_reason(bed, REPLICATED, "SiteRoleUnset", STEP_TIMEOUT).await?;
     }
-    sleep(Duration::from_secs(20)).await;
     for Place { bed, site } in &places {
+        bed.wait_until_idle(site, STEP_TIMEOUT).await?;
         let redundancy = site.get(&bed.client).await?.data["status"]["redundancy"].clone();
         assert_eq!(redundancy.get("verification"), None, "{redundancy}");
         assert_eq!(redundancy["nodes"].as_array().map(Vec::len), Some(6), "{redundancy}");

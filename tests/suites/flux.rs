@@ -1,36 +1,30 @@
 //! A manual hold on a site that Flux applies. Before each apply, Flux takes over the fields of managers whose name begins with
 //! `kubectl`, and the apply removes them. The test imitates that.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Site, condition, yaml};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
 const FLUX: &str = "kustomize-controller";
 /// The field manager with which the operator preserves requests.
 const OURS: &str = "garage-holdfast";
 /// The timeout of one step of a hold, on a busy machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
-/// A member whose hold ended runs again after some 9 s.
-const A_WHILE: Duration = Duration::from_secs(20);
 
-fn main() -> ExitCode {
-    suite::run(
-        "flux",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_hold_survives_flux_whoever_set_it_and_is_released_manually),
-            test!(a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes),
+            test!(Ci, a_hold_survives_flux_whoever_set_it_and_is_released_manually),
+            test!(Ci, a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes),
         ],
     )
 }
@@ -158,7 +152,7 @@ async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed
     site.annotate(&bed, HOLD, Some("fast/kn-2")).await?;
     plugin(&bed, "wait -n objects site-a --for hold --timeout 5m", 0).await?;
     reconcile(&bed, &site, &[]).await?;
-    sleep(A_WHILE).await;
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
     assert_eq!(held(&bed, &site).await?, "fast/kn-2");
     let object = site.get(&bed.client).await?.data;
     assert_eq!(condition(&object, "NodeLocalOutOfService")["reason"], "SafeToService");

@@ -2,25 +2,23 @@
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`, `kn-2` gets
 //! new disks, and `kn-3` loses power.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::Error;
 use holdfast_tests::bed::disks::MARKER;
-use holdfast_tests::bed::kubelets::{self, Kubelets};
+use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::tools::{self, CommandOutput};
 use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::service::REPLACE;
 use holdfast_tests::site::{POLL_INTERVAL, Site, condition};
-use holdfast_tests::suite::{Test, TestResult};
+use holdfast_tests::suite::{Body, Suite, Test, TestResult, Tier};
 use holdfast_tests::times::sleep;
+use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
@@ -47,9 +45,10 @@ struct Scenario {
 
 /// Makes a test of an `async fn(&mut Scenario)`.
 macro_rules! then {
-    ($function:ident) => {
-        Test {
+    ($tier:ident, $function:ident) => {
+        Test::<Body> {
             name: stringify!($function),
+            tier: Tier::$tier,
             body: Box::new(|_| {
                 Box::pin(async {
                     let mut scenario =
@@ -63,20 +62,17 @@ macro_rules! then {
     };
 }
 
-fn main() -> ExitCode {
-    kubelets::run_scenario(
-        "kubelet",
-        vec![
-            holdfast_tests::test!(the_chart_installs_and_a_site_serves_clients_through_its_service),
-            then!(a_proof_ends_verified_under_load),
-            then!(garage_has_ended_when_a_hold_says_safe_to_service),
-            then!(the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk),
-            then!(the_new_disk_is_refilled_and_no_request_has_failed),
-            then!(no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs),
-            then!(a_refused_change_of_the_database_engine_reaches_no_restarted_pod),
-            then!(the_api_server_logged_no_conversion_or_webhook_error),
-        ],
-    )
+pub fn suite() -> Suite {
+    Suite::on_real_kubelets(vec![
+        test!(Soak, the_chart_installs_and_a_site_serves_clients_through_its_service),
+        then!(Soak, a_proof_ends_verified_under_load),
+        then!(Soak, garage_has_ended_when_a_hold_says_safe_to_service),
+        then!(Soak, the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk),
+        then!(Soak, the_new_disk_is_refilled_and_no_request_has_failed),
+        then!(Soak, no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs),
+        then!(Soak, a_refused_change_of_the_database_engine_reaches_no_restarted_pod),
+        then!(Soak, the_api_server_logged_no_conversion_or_webhook_error),
+    ])
 }
 
 async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {

@@ -2,28 +2,23 @@
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
 //! on `kn-2` moves to `kn-4` with the single commands, and back with `replace-disk`. Then `kn-3` dies, and its member moves to
-//! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies; `make test` skips that.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-#[path = "claims/steps.rs"]
-mod steps;
+//! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies.
 
 use std::net::SocketAddr;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::bed::kubelets::{self, Kubelets};
+use crate::steps::{Admin, Result, WITHIN, eventually};
+use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::plugin::Running;
 use holdfast_tests::site::Site;
-use holdfast_tests::suite::TestResult;
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 use tokio::sync::Mutex;
 
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
@@ -44,21 +39,18 @@ struct Scenario {
     moved: String,
 }
 
-fn main() -> ExitCode {
-    kubelets::run_scenario(
-        "kubelet_claims",
-        vec![
-            test!(the_example_comes_up_and_serves_clients_through_its_service),
-            test!(a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
-            test!(the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
-            test!(the_new_volumes_are_refilled_and_no_request_has_failed),
-            test!(one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
-            test!(a_dead_node_is_replaced_with_only_status_as_a_guide),
-            test!(a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
-            test!(a_member_whose_node_was_drained_is_held_without_a_reboot),
-            test!(the_member_of_a_dead_node_is_replaced_with_the_single_commands),
-        ],
-    )
+pub fn suite() -> Suite {
+    Suite::on_real_kubelets(vec![
+        test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
+        test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
+        test!(Ci, the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
+        test!(Ci, the_new_volumes_are_refilled_and_no_request_has_failed),
+        test!(Ci, one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
+        test!(Ci, a_dead_node_is_replaced_with_only_status_as_a_guide),
+        test!(Soak, a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
+        test!(Soak, a_member_whose_node_was_drained_is_held_without_a_reboot),
+        test!(Soak, the_member_of_a_dead_node_is_replaced_with_the_single_commands),
+    ])
 }
 
 async fn scenario() -> Result<Scenario> {

@@ -1,11 +1,9 @@
 //! Compares the executable Garage model with real Garage. Both get the same events, and must show the same state whenever they
 //! settle. The simulation's results depend on this agreement.
 //!
-//! `cargo test --workspace --features holdfast-tests/simulation --test model`
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+//! `make suite NAME=model`
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,9 +13,9 @@ use holdfast_tests::Error;
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Store, content};
 use holdfast_tests::site::{Member, Site};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::{let_pass, sleep};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -34,18 +32,17 @@ const STAYS: Duration = Duration::from_secs(15);
 /// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 
-fn main() -> ExitCode {
-    suite::run(
-        "model",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
             // Runs first, before Garage's table sync every ten minutes repairs what the model leaves unrepaired.
-            test!(what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_peers),
-            test!(lost_files_go_unnoticed_until_the_blocks_are_compared),
-            test!(a_block_that_is_nowhere_is_an_error_where_it_was_looked_for),
-            test!(members_that_do_not_reach_each_other_see_each_other_down),
-            test!(a_frozen_member_is_seen_down_and_misses_what_was_written_meanwhile),
-            test!(a_restart_forgets_its_repairs),
+            test!(Soak, what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_peers),
+            test!(Soak, lost_files_go_unnoticed_until_the_blocks_are_compared),
+            test!(Soak, a_block_that_is_nowhere_is_an_error_where_it_was_looked_for),
+            test!(Soak, members_that_do_not_reach_each_other_see_each_other_down),
+            test!(Soak, a_frozen_member_is_seen_down_and_misses_what_was_written_meanwhile),
+            test!(Soak, a_restart_forgets_its_repairs),
         ],
     )
 }
@@ -155,7 +152,7 @@ impl Pair {
             pair.write().await?;
         }
         // The model begins settled: the check that each write queues, two RPC timeouts later, is over.
-        sleep(Duration::from_secs(4 * RPC_TIMEOUT.unsigned_abs())).await;
+        let_pass(Duration::from_secs(4 * RPC_TIMEOUT.unsigned_abs())).await;
         for (x, (repairs, _)) in pair.real().await?.repairs {
             pair.earlier[x] = repairs;
         }

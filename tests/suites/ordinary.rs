@@ -1,13 +1,12 @@
 //! `make ordinary` in short: one fixed plan for each kind of member, side by side. They are kept as text, because a new action changes
 //! the plans of all seeds.
 
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::ordinary::{Plan, Player};
 use holdfast_tests::site::Site;
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 
 const PLANS: [&str; 3] = [
@@ -16,14 +15,13 @@ const PLANS: [&str; 3] = [
     "pool prune-site:21",
 ];
 
-fn main() -> ExitCode {
+pub fn suite() -> Suite {
     let options = bed::Options { long_tests: true, ..bed::Options::default() };
-    suite::run(
-        "ordinary",
-        &options,
+    Suite::sequence(
+        options,
         vec![
-            test!(fixed_plans_of_ordinary_actions_break_no_invariant),
-            test!(a_pool_that_is_applied_again_while_its_old_pods_terminate_starts),
+            test!(Ci, fixed_plans_of_ordinary_actions_break_no_invariant),
+            test!(Soak, a_pool_that_is_applied_again_while_its_old_pods_terminate_starts),
         ],
     )
 }

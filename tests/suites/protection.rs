@@ -1,36 +1,29 @@
 //! Ordinary mistakes on a site with members on claims cost neither data nor quorum, and can be undone.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "claims/steps.rs"]
-#[allow(dead_code, reason = "other suites use the rest")]
-mod steps;
-
-use std::process::ExitCode;
 use std::sync::Arc;
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, CLASS, FIRST};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::{Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 
 const MEMBER: &str = "site-a-storage-0";
 
-fn main() -> ExitCode {
-    suite::run(
-        "protection",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_suspended_site_allows_no_eviction),
-            test!(no_node_may_go_down_while_a_secret_of_the_members_is_missing),
-            test!(a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
-            test!(a_drain_does_not_evict_a_member_whose_claim_was_deleted),
-            test!(members_that_share_a_node_are_evicted_one_at_a_time),
-            test!(an_existing_claim_in_the_default_group_leaves_the_site_ready),
-            test!(claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
+            test!(Ci, a_suspended_site_allows_no_eviction),
+            test!(Ci, no_node_may_go_down_while_a_secret_of_the_members_is_missing),
+            test!(Ci, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
+            test!(Ci, a_drain_does_not_evict_a_member_whose_claim_was_deleted),
+            test!(Ci, members_that_share_a_node_are_evicted_one_at_a_time),
+            test!(Ci, an_existing_claim_in_the_default_group_leaves_the_site_ready),
+            test!(Ci, claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
         ],
     )
 }

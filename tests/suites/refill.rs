@@ -1,7 +1,5 @@
 //! A member that lost its disks is refilled quickly, and Garage's settings are restored even if a process is killed.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +7,7 @@ use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::Load;
 use holdfast_tests::site::Site;
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
@@ -28,13 +26,12 @@ const STRAY: u64 = 20;
 const OWN: [u32; 2] = [1, 2];
 const FAST: [u32; 2] = [8, 0];
 
-fn main() -> ExitCode {
-    suite::run(
-        "refill",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_member_without_its_blocks_gets_them_fast_although_the_leader_is_killed_meanwhile),
-            test!(a_member_without_its_blocks_gets_them_fast_although_its_garage_is_killed_meanwhile),
+            test!(Ci, a_member_without_its_blocks_gets_them_fast_although_the_leader_is_killed_meanwhile),
+            test!(Soak, a_member_without_its_blocks_gets_them_fast_although_its_garage_is_killed_meanwhile),
         ],
     )
 }

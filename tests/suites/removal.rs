@@ -1,8 +1,6 @@
 //! Members of sites with more nodes than the factor are removed and replaced under load, in pools and on claims. Each test has
 //! a site of its own, and reads every acknowledged object back after the old disk is gone.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +9,7 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::{Member, Pool, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, claims, test};
 use serde_json::{Value, json};
@@ -32,20 +30,18 @@ macro_rules! eventually {
     }};
 }
 
-fn main() -> ExitCode {
-    suite::run(
-        "removal",
-        &bed::Options::default(),
-        // `make test` runs the second.
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_pool_of_four_shrinks_to_three_and_the_member_does_not_return),
-            test!(a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted),
-            test!(four_members_on_claims_shrink_to_three_and_the_claims_are_kept),
-            test!(a_dead_member_of_a_pool_of_four_is_removed),
-            test!(a_pool_with_factor_one_shrinks_from_three_to_two_after_a_withdrawal),
-            test!(members_on_claims_with_factor_one_shrink_from_three_to_two),
-            test!(a_dead_member_of_a_pool_of_four_is_replaced),
-            test!(a_dead_member_of_four_on_claims_is_replaced),
+            test!(Soak, a_pool_of_four_shrinks_to_three_and_the_member_does_not_return),
+            test!(Ci, a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted),
+            test!(Soak, four_members_on_claims_shrink_to_three_and_the_claims_are_kept),
+            test!(Soak, a_dead_member_of_a_pool_of_four_is_removed),
+            test!(Soak, a_pool_with_factor_one_shrinks_from_three_to_two_after_a_withdrawal),
+            test!(Soak, members_on_claims_with_factor_one_shrink_from_three_to_two),
+            test!(Soak, a_dead_member_of_a_pool_of_four_is_replaced),
+            test!(Soak, a_dead_member_of_four_on_claims_is_replaced),
         ],
     )
 }

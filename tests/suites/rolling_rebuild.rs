@@ -1,39 +1,32 @@
 //! `kubectl holdfast rebuild` on the simulated kubelet. The suite `rebuild` is about something else: a site that lost its objects.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[allow(dead_code, reason = "other suites use the rest")]
-#[path = "claims/steps.rs"]
-mod steps;
-
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::plugin::{Then, killed_and_then};
 use holdfast_tests::population::Population;
 use holdfast_tests::site::{Member, Pool, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 
 const OBJECTS: usize = 20_000;
 const REBUILD: &str = "garage.rajsingh.info/rebuild";
 const CONDITION: &str = "MembersRebuilt";
 
-fn main() -> ExitCode {
-    suite::run(
-        "rolling_rebuild",
-        &bed::Options { long_tests: true, ..bed::Options::default() },
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
-            test!(a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load),
-            test!(a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_pruned),
-            // Only the soak runs those above. This one is last, because it leaves free volumes.
-            test!(a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims),
+            test!(Soak, a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load),
+            test!(Soak, a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_pruned),
+            // This one is last, because it leaves free volumes.
+            test!(Ci, a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims),
         ],
     )
 }

@@ -1,9 +1,7 @@
 //! Machines go down one at a time, on a real Garage site under object load.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +9,16 @@ use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::site::{Member, Site, condition, garage_image};
-use holdfast_tests::suite::{self, TestResult};
-use holdfast_tests::times::sleep;
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::times::{let_pass, sleep};
 use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+
+use crate::steps::eventually;
 use tokio_util::sync::CancellationToken;
 
 const ALLOWED: &str = "DisruptionAllowed";
@@ -32,17 +32,16 @@ const REBOOT: Duration = Duration::from_secs(40);
 const NOTICED: Duration = Duration::from_secs(150);
 const OLD_TOKEN: &str = "OldTokenAccepted";
 
-fn main() -> ExitCode {
-    suite::run(
-        "rollouts",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
-            test!(a_requested_restart_takes_each_member_once_whatever_git_restores),
-            test!(a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
-            test!(an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
-            test!(a_machine_that_reboots_during_a_rollout_is_waited_for),
-            test!(machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_condition),
+            test!(Ci, members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
+            test!(Ci, a_requested_restart_takes_each_member_once_whatever_git_restores),
+            test!(Soak, a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
+            test!(Soak, an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
+            test!(Soak, a_machine_that_reboots_during_a_rollout_is_waited_for),
+            test!(Soak, machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_condition),
         ],
     )
 }
@@ -224,7 +223,6 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
 }
 
 /// A new admin token starts the rollout, and a new Garage version joins it after the first member. The test has a site of its own.
-/// Of this suite, `make test` runs only this test and the next.
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -375,9 +373,21 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
     // While one member has no space for its snapshot, an evicted Pod returns with the version that it had.
     let metadata = site.pools[0].metadata();
     bed.disks.fill("kn-3", &metadata, 4 << 20)?;
-    // Garage reports its free space every 10 s.
     site.wait_condition(&bed, ALLOWED, "False", CAUGHT_UP).await?;
-    sleep(Duration::from_secs(12)).await;
+    let full = site.identity(&bed, "kn-3").await?;
+    eventually("every member knows that the disk is full", async || {
+        for member in site.members(&bed).await? {
+            let status = site.admin_get(&member, "GetClusterStatus").await?;
+            let node =
+                status["nodes"].as_array().into_iter().flatten().find(|node| node["id"] == full.as_str());
+            let free = node.and_then(|node| node["metadataPartition"]["available"].as_u64());
+            if free.is_none_or(|free| free > 4 << 20) {
+                return Err(format!("{} sees {free:?} bytes", member.node).into());
+            }
+        }
+        Ok(())
+    })
+    .await?;
     take_image(&bed, &site, missing).await?;
     site.wait(&bed, "the missing space to be named", CAUGHT_UP, |object| {
         let reported = condition(object, "StorageRolloutReady")["message"].to_string();
@@ -402,7 +412,8 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
         assert!(Instant::now() < deadline, "nobody takes it\n{}", bed.state().await);
         sleep(Duration::from_secs(1)).await;
     }
-    sleep(REBOOT).await;
+    // Longer than a rollout announces its next member.
+    let_pass(REBOOT).await;
     assert_eq!(
         images(&bed, &site).await?,
         [format!("kn-1 {missing}"), format!("kn-2 {runs}"), format!("kn-3 {runs}")]
@@ -445,7 +456,7 @@ async fn a_machine_that_reboots_during_a_rollout_is_waited_for(bed: Arc<Bed>) ->
     }
     let machine = bed.agent("kn-3")?;
     machine.power_off().await;
-    sleep(REBOOT).await;
+    let_pass(REBOOT).await;
     assert_eq!(renewed(&pods(&bed, &site).await?), ["kn-1"], "a second one was renewed while kn-3 was off");
     machine.power_on();
     rolled_out(&bed, &site).await?;
@@ -490,7 +501,7 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
         let other = rest[0].node.clone();
         let before = blocks(&bed, &site, &other)?;
         load.write(20, 40_000).await?;
-        sleep(REBOOT).await;
+        let_pass(REBOOT).await;
         let written: BTreeSet<OsString> = blocks(&bed, &site, &other)?.difference(&before).cloned().collect();
         assert!(written.len() >= 20, "{} blocks were written while {node} was off", written.len());
         let object = site.get(&bed.client).await?.data;

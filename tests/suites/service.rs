@@ -1,7 +1,5 @@
 //! Hold and refill on a real Garage site under object load.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +7,7 @@ use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::{Member, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, secrets, test};
 use serde_json::{Value, json};
@@ -24,22 +22,20 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLACED: &str = "NodeLocalIdentityReplaced";
 
-fn main() -> ExitCode {
-    suite::run(
-        "service",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_hold_without_a_proof_waits_and_touches_nothing),
-            test!(a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost),
-            test!(a_completed_replacement_applied_again_does_nothing),
-            test!(blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true),
-            test!(a_restarted_member_voids_what_was_proven_and_starts_nothing),
-            // `tests/run.sh` runs the rest beside these, in a test environment of its own.
-            test!(a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
-            test!(a_hold_waits_while_two_others_cannot_reach_each_other),
-            test!(a_label_that_returns_during_a_hold_is_removed_again_and_counted),
-            test!(a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
-            test!(no_secret_is_in_anything_that_the_bed_produced),
+            test!(Ci, a_hold_without_a_proof_waits_and_touches_nothing),
+            test!(Soak, a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost),
+            test!(Soak, a_completed_replacement_applied_again_does_nothing),
+            test!(Ci, blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true),
+            test!(Soak, a_restarted_member_voids_what_was_proven_and_starts_nothing),
+            test!(Ci, a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
+            test!(Soak, a_hold_waits_while_two_others_cannot_reach_each_other),
+            test!(Soak, a_label_that_returns_during_a_hold_is_removed_again_and_counted),
+            test!(Ci, a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
+            test!(Ci, no_secret_is_in_anything_that_the_bed_produced),
         ],
     )
 }
@@ -257,7 +253,7 @@ async fn a_restarted_member_voids_what_was_proven_and_starts_nothing(bed: Arc<Be
     while site.wait_up_within(&bed, MINUTE).await.is_err() {
         assert!(Instant::now() < deadline, "the site did not come back\n{}", bed.state().await);
     }
-    sleep(Duration::from_secs(20)).await;
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
     let object = site.get(&bed.client).await?.data;
     let verification = &object["status"]["redundancy"]["verification"];
     assert_eq!(verification["phase"], "Idle", "coming back starts nothing");

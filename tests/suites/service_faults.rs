@@ -2,11 +2,9 @@
 //! all members lose their databases, and proofs start automatically.
 //!
 //! The members are on claims. With `HOLDFAST_POOL=1`, which `make soak` sets, they are in a pool.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,8 +14,8 @@ use holdfast_tests::load::Load;
 use holdfast_tests::proxy::Fault;
 use holdfast_tests::service::{HOLD, REPLACE, VERIFY, answered};
 use holdfast_tests::site::{Member, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
-use holdfast_tests::times::sleep;
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::times::{let_pass, sleep};
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -36,17 +34,16 @@ const OFF: &str = "node.kubernetes.io/out-of-service";
 /// What was written before anything happened.
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "service_faults",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_certain),
-            test!(a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod),
-            test!(a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_replacement),
-            test!(everything_is_there_after_all_of_that),
-            test!(a_proof_launches_no_blocks_repair_while_every_database_is_missing),
-            test!(an_automatic_proof_waits_for_a_hold_follows_its_outage_and_starts_on_schedule),
+            test!(Soak, a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_certain),
+            test!(Soak, a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod),
+            test!(Soak, a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_replacement),
+            test!(Soak, everything_is_there_after_all_of_that),
+            test!(Ci, a_proof_launches_no_blocks_repair_while_every_database_is_missing),
+            test!(Ci, an_automatic_proof_waits_for_a_hold_follows_its_outage_and_starts_on_schedule),
         ],
     )
 }
@@ -335,7 +332,8 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
     site.admin_post(&first, "UpdateClusterLayout", json!({"roles": [role]})).await?;
     let version = layout["version"].as_u64().unwrap_or_default() + 1;
     site.admin_post(&first, "ApplyClusterLayout", json!({"version": version})).await?;
-    sleep(Duration::from_secs(15)).await;
+    // With every node up, a layout settles within four seconds.
+    let_pass(Duration::from_secs(15)).await;
     let draining = async || -> Result<bool, Error> {
         Ok(site.admin_get(&first, "GetClusterLayoutHistory").await?.to_string().contains("Draining"))
     };
@@ -421,7 +419,7 @@ async fn a_proof_launches_no_blocks_repair_while_every_database_is_missing(bed: 
     })
     .await?;
     // Time for a proof that ignores the refusal to reach its first blocks repair.
-    sleep(Duration::from_secs(30)).await;
+    let_pass(Duration::from_secs(30)).await;
     assert_eq!(site.launches(&bed)?.blocks, repairs, "a blocks repair ran on an empty database");
     assert_eq!(blocks(&bed, &site)?, files);
 

@@ -1,36 +1,29 @@
 //! Automatic metadata snapshots, and the restore of a member from one, on a site with a pool and members on claims.
 //!
 //! Garage takes its first automatic snapshot after five minutes at the earliest, so only `make soak` runs this suite.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[allow(dead_code, reason = "other suites use the other steps")]
-#[path = "claims/steps.rs"]
-mod steps;
-
-use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
 use holdfast_tests::site::{Member, Pool, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 
 /// An image of the simulated kubelet that has a shell.
 const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
 
 static LOAD: OnceLock<Load> = OnceLock::new();
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "snapshots",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fails),
-            test!(members_of_both_kinds_are_restored_and_count_only_after_a_proof),
+            test!(Soak, the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fails),
+            test!(Soak, members_of_both_kinds_are_restored_and_count_only_after_a_proof),
         ],
     )
 }

@@ -1,15 +1,14 @@
 //! `make soak` in short: one disruption after the other, on a site under load, and nothing lost.
 
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::soak::{self, Options};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 
-fn main() -> ExitCode {
-    suite::run("soak", &bed::Options::default(), vec![test!(minutes_of_disruptions_lose_no_object)])
+pub fn suite() -> Suite {
+    Suite::sequence(bed::Options::default(), vec![test!(Soak, minutes_of_disruptions_lose_no_object)])
 }
 
 async fn minutes_of_disruptions_lose_no_object(bed: Arc<Bed>) -> TestResult {

@@ -1,30 +1,28 @@
 //! A proof under constant client traffic completes, but not before the missing data is restored.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Load, Pace, content};
 use holdfast_tests::site::{POLL_INTERVAL, Pool, Site};
-use holdfast_tests::suite::{self, TestResult};
-use holdfast_tests::times::sleep;
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::times::{let_pass, sleep};
 use holdfast_tests::{Error, test};
 use serde_json::json;
 
 /// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "traffic",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(sites_of_the_newest_and_the_oldest_garage_come_up),
-            test!(a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage),
-            test!(unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables),
+            test!(Ci, sites_of_the_newest_and_the_oldest_garage_come_up),
+            test!(Soak, a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage),
+            test!(Soak, unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables),
             test!(
+                Ci,
                 a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage
             ),
         ],
@@ -89,7 +87,7 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
         store.put_around(writes.s3(), &key, &content, once_it_knows).await?;
         if synced {
             // Longer than Garage waits for its answers.
-            sleep(Duration::from_secs(15)).await;
+            let_pass(Duration::from_secs(15)).await;
             bed.network.set_pod_link(&stale.uid, true)?;
             site.wait_up_within(&bed, PROOF).await?;
             site.verify(&bed, "before-uploads-are-ended", PROOF).await?;
@@ -124,7 +122,7 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
         agent.power_on();
         site.wait_up_within(&bed, PROOF).await?;
         // Any loss would occur within seconds after the member reaches the others.
-        sleep(Duration::from_secs(10)).await;
+        let_pass(Duration::from_secs(10)).await;
         store.get("finished").await?;
 
         let logs = agent.pod(&site.namespace, &isolated.pod).ok_or("its Pod is gone")?.containers;

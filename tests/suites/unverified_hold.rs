@@ -1,7 +1,5 @@
 //! Unverified holds after a disk or a machine fails. The member is broken, so no proof that includes it can complete.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +7,7 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE, VERIFY};
 use holdfast_tests::site::{Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
 
@@ -24,14 +22,13 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const POOLS: &str = "NodeLocalPoolsReady";
 const REPLICATED: &str = "FullyReplicated";
 
-fn main() -> ExitCode {
-    suite::run(
-        "unverified_hold",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
-            test!(a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_back),
-            test!(a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_to_end),
-            test!(a_machine_is_gone_and_the_next_one_has_another_name),
+            test!(Soak, a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_back),
+            test!(Soak, a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_to_end),
+            test!(Soak, a_machine_is_gone_and_the_next_one_has_another_name),
         ],
     )
 }

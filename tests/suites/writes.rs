@@ -1,8 +1,6 @@
 //! One member misses writes that succeed for the clients. Another member may then have one of only two copies, so its disk must not
 //! be reported as safe to wipe.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +8,7 @@ use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::Load;
 use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::json;
 
@@ -23,13 +21,12 @@ const OBJECT: usize = 40_000;
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "writes",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(a_member_is_not_taken_out_of_service_while_another_misses_writes),
-            test!(a_disk_is_not_safe_any_more_when_another_member_lacks_a_block),
+            test!(Ci, a_member_is_not_taken_out_of_service_while_another_misses_writes),
+            test!(Soak, a_disk_is_not_safe_any_more_when_another_member_lacks_a_block),
         ],
     )
 }

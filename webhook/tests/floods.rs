@@ -25,7 +25,7 @@ const HELD_BACK: Duration = Duration::from_secs(1);
 const STREAMS: u32 = 250;
 
 #[test]
-#[ignore = "the server of the other tests: they start it themselves"]
+#[ignore = "helper: the server of the other tests, which start it themselves"]
 fn serves_for_the_other_tests() {
     process::serve();
 }

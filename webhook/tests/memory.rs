@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const MEBIBYTE: u64 = 1 << 20;
 
 #[test]
-#[ignore = "the server of the other tests: they start it themselves"]
+#[ignore = "helper: the server of the other tests, which start it themselves"]
 fn serves_for_the_other_tests() {
     process::serve();
 }

@@ -4,6 +4,9 @@ inputs:
   assets:
     description: Whether the job runs the pinned control plane and Garage
     default: "true"
+  garage:
+    description: Which build of Garage the job runs. Each has its own cache.
+    default: cheap-argon2
 runs:
   using: composite
   steps:
@@ -24,8 +27,7 @@ runs:
       uses: actions/cache@v4
       with:
         path: ~/.cache/garage-holdfast/assets
-        key: assets-${{ runner.arch }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/prometheus/**') }}
+        key: assets-${{ runner.arch }}-${{ inputs.garage }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/prometheus/**') }}
     # Ubuntu's AppArmor policy keeps unprivileged users from creating namespaces.
-    - if: inputs.assets == 'true'
-      shell: bash
+    - shell: bash
       run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

@@ -307,6 +307,7 @@ fn first_false_true(timings: &Timings, seeds: u64) -> Option<(u64, usize)> {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn no_machine_is_let_go_over_a_node_that_lacks_something_and_each_wait_is_needed_for_that() {
     assert_eq!(first_false_true(&Timings::default(), 60), None);
     let without_comparison = Timings { anti_entropy: 0, ..Timings::default() };

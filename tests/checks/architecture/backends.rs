@@ -5,12 +5,12 @@ use std::path::Path;
 
 use regex_lite::Regex;
 
-use crate::imports::Imports;
+use super::imports::Imports;
 
 /// This also keeps the backends from using each other.
 #[test]
 fn only_the_shared_files_of_the_backend_module_name_a_particular_backend() {
-    let imports = Imports::of("reconciler");
+    let imports = Imports::of_the_reconciler();
     let in_folders = imports.0.keys().filter(|module| module.len() > 2 && module[0] == "backend");
     let backends: BTreeSet<&[String]> = in_folders.map(|module| &module[..2]).collect();
     assert!(backends.len() >= 2, "{backends:?}");
@@ -36,7 +36,7 @@ fn fewer_than_ten_lines_outside_of_the_backends_ask_for_the_kind_of_a_member() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = Vec::new();
     for folder in ["crds/src", "reconciler/src", "src", "standalone/src", "terminal/src", "webhook/src"] {
-        crate::sources(&root.join(folder), &mut files);
+        super::sources(&root.join(folder), &mut files);
     }
     let (mut inside, mut outside) = (0, Vec::new());
     for file in files {

@@ -15,11 +15,18 @@ pub type Module = Vec<String>;
 pub struct Imports(pub BTreeMap<Module, BTreeSet<Module>>);
 
 impl Imports {
+    /// Those of the reconciler, which several tests need and which take seconds to parse.
+    pub fn of_the_reconciler() -> &'static Self {
+        static RECONCILER: std::sync::LazyLock<Imports> =
+            std::sync::LazyLock::new(|| Imports::of("reconciler"));
+        &RECONCILER
+    }
+
     /// Reads the crate in this folder of the repository.
     pub fn of(folder: &str) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder).join("src");
         let mut files = Vec::new();
-        crate::sources(&root, &mut files);
+        super::sources(&root, &mut files);
         let mut modules = BTreeMap::new();
         for file in files {
             let relative = file.strip_prefix(&root).unwrap().with_extension("");

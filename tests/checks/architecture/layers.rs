@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::imports::{Imports, in_cycles};
+use super::imports::{Imports, in_cycles};
 
 /// The layers of the reconciler, lowest first. A module may use only the modules that are listed before it.
 const LAYERS: [(&str, &[&str]); 5] = [
@@ -38,7 +38,7 @@ fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
         let found = order.iter().position(|(known, _)| *known == module);
         found.unwrap_or_else(|| panic!("add the module {module} to LAYERS"))
     };
-    let imports = Imports::of("reconciler");
+    let imports = Imports::of_the_reconciler();
     let mut upwards = Vec::new();
     // `compat` uses everything, and modules re-export its items at their old paths.
     for (module, uses) in imports.among_children_of("").into_iter().filter(|(module, _)| *module != "compat")
@@ -56,7 +56,7 @@ fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
 #[test]
 fn the_reconciler_does_not_use_its_own_old_paths() {
     let old = ["controller", "hold", "pace", "pool", "reading", "refill", "service", "serviced", "sim"];
-    for (module, paths) in &Imports::of("reconciler").0 {
+    for (module, paths) in &Imports::of_the_reconciler().0 {
         let found = paths.iter().find(|path| path.first().is_some_and(|first| old.contains(&first.as_str())));
         assert_eq!(found, None, "in {}", module.join("::"));
     }
@@ -65,7 +65,7 @@ fn the_reconciler_does_not_use_its_own_old_paths() {
 #[test]
 fn controllers_share_only_the_context_and_the_admin_api() {
     let shared = ["admin", "context"];
-    for (module, uses) in Imports::of("reconciler").among_children_of("controllers") {
+    for (module, uses) in Imports::of_the_reconciler().among_children_of("controllers") {
         assert_eq!(
             uses.iter().find(|used| !shared.contains(used)),
             None,
@@ -76,7 +76,7 @@ fn controllers_share_only_the_context_and_the_admin_api() {
 
 #[test]
 fn the_modules_of_a_controller_of_maintenance_of_site_and_of_certs_form_no_cycle() {
-    let reconciler = Imports::of("reconciler");
+    let reconciler = Imports::of_the_reconciler();
     let in_controllers = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "controllers");
     let controllers: BTreeSet<_> = in_controllers.map(|module| module[..2].join("::")).collect();
     assert!(controllers.contains("controllers::cluster"));
@@ -93,7 +93,7 @@ fn the_modules_of_a_controller_of_maintenance_of_site_and_of_certs_form_no_cycle
 #[test]
 fn the_plugin_does_not_use_the_standalone_commands() {
     let mut files = Vec::new();
-    crate::sources(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../src/plugin")), &mut files);
+    super::sources(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../src/plugin")), &mut files);
     assert!(files.len() > 5);
     for file in files {
         assert!(!std::fs::read_to_string(&file).unwrap().contains("holdfast_alone"), "{}", file.display());
@@ -103,7 +103,7 @@ fn the_plugin_does_not_use_the_standalone_commands() {
 /// `site` re-exports them, where they would bypass the check for cycles.
 #[test]
 fn the_modules_of_site_do_not_use_its_old_paths() {
-    let imports = Imports::of("reconciler");
+    let imports = Imports::of_the_reconciler();
     let children = imports.among_children_of("site");
     let is_old = |path: &[String]| match path {
         [site, name, ..] => {

@@ -7,7 +7,7 @@ use syn::{Expr, ExprLit, Item, ItemMod, Lit};
 
 /// The name and root file of each test target of this package.
 fn test_targets() -> Vec<(String, PathBuf)> {
-    let metadata = crate::metadata();
+    let metadata = super::metadata();
     let package =
         metadata["packages"].as_array().unwrap().iter().find(|p| p["name"] == env!("CARGO_PKG_NAME"));
     let targets = package.unwrap()["targets"].as_array().unwrap().iter().filter(|t| t["kind"][0] == "test");
@@ -46,18 +46,9 @@ fn every_file_of_a_check_or_a_suite_belongs_to_a_test_target() {
     }
     let mut files = Vec::new();
     for folder in ["checks", "suites"] {
-        crate::rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files);
+        super::rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files);
     }
     assert!(files.len() > 50);
     files.retain(|file| !built.contains(&file.canonicalize().unwrap()));
-    assert!(files.is_empty(), "declare {files:?} with `mod`, or as a [[test]] in tests/Cargo.toml");
-}
-
-/// Cargo cannot exclude a target, so `tests/run.sh` uses globs to select all except `model`.
-#[test]
-fn the_globs_of_the_test_script_exclude_only_the_model_suite() {
-    assert!(include_str!("../../run.sh").contains("--test '[!m]*' --test 'me*')"));
-    let names = test_targets().into_iter().map(|(name, _)| name);
-    let excluded: Vec<_> = names.filter(|name| name.starts_with('m') && !name.starts_with("me")).collect();
-    assert_eq!(excluded, ["model"]);
+    assert!(files.is_empty(), "declare {files:?} with `mod`");
 }

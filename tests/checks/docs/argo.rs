@@ -1,6 +1,5 @@
 //! The manual's Application for Argo CD, and its health check, run by Lua 5.1, the version that Argo CD embeds.
 
-use std::io::ErrorKind;
 use std::process::Command;
 
 use holdfast_tests::chart::{of_kind, template_of};
@@ -22,6 +21,7 @@ fn the_application_names_the_chart_and_values_that_it_accepts() {
 }
 
 #[test]
+#[ignore = "ci: it needs Lua"]
 fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
     let page = std::fs::read_to_string(super::root().join("docs/src/wait.md")).unwrap();
     let check = page.split("```lua\n").nth(1).unwrap().split("```").next().unwrap();
@@ -46,12 +46,7 @@ fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
     ] {
         let program =
             format!("obj = {object}\nlocal function check()\n{check}\nend\nio.write(check().status)");
-        let output = match Command::new("lua5.1").args(["-e", &program]).output() {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return eprintln!("skipped: lua5.1 is missing (Debian: apt-get install lua5.1)");
-            }
-            output => output.unwrap(),
-        };
+        let output = Command::new("lua5.1").args(["-e", &program]).output().expect("running lua5.1");
         let printed = [output.stdout, output.stderr].concat();
         assert_eq!(String::from_utf8_lossy(&printed), health, "{object}");
     }

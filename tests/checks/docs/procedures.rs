@@ -16,7 +16,7 @@ use rstest::rstest;
     &["## Go back to an old volume", "`NotProven`", "patch persistentvolume"]
 )]
 fn a_procedure_has_its_steps_in_order(#[case] page: &str, #[case] steps: &[&str]) {
-    let text = std::fs::read_to_string(crate::root().join("docs/src").join(page)).unwrap();
+    let text = std::fs::read_to_string(super::root().join("docs/src").join(page)).unwrap();
     let mut rest = text.as_str();
     for step in steps {
         rest = rest.split_once(step).unwrap_or_else(|| panic!("{page} lacks {step} at its place")).1;

@@ -37,6 +37,10 @@ fn production_code(source: &str) -> String {
 
 /// Whether the code uses the reason outside of comparisons and patterns.
 fn sets(production_code: &str, of: &str, reason: &str) -> bool {
+    // A plain search first, because the expressions are slow and most files lack the reason.
+    if !production_code.contains(&format!("::{reason}")) || !production_code.contains(of) {
+        return false;
+    }
     let renamed = regex(&format!(r"\b{of} as (\w+)"));
     let names = renamed.captures_iter(production_code).map(|name| name[1].to_owned()).chain([of.to_owned()]);
     let names = names.collect::<Vec<_>>().join("|");

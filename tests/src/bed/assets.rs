@@ -40,15 +40,30 @@ pub fn chosen_garage() -> Option<(String, PathBuf)> {
     Some((version.trim().to_owned(), chosen("garage")?))
 }
 
-/// `make demo` and the suite on real kubelets run prebuilt programs.
+/// The version of the Kubernetes to run: the one that `tests/programs.sh` chose, that of `HOLDFAST_KUBERNETES`, or [`KUBERNETES`].
+pub fn kubernetes() -> String {
+    let chosen = chosen("kubernetes.version").and_then(|file| std::fs::read_to_string(file).ok());
+    let asked = chosen.or_else(|| std::env::var("HOLDFAST_KUBERNETES").ok());
+    asked.map_or_else(|| KUBERNETES.to_owned(), |version| version.trim().to_owned())
+}
+
+/// `make demo`, `make test` and the suites on real kubelets run prebuilt programs.
 fn chosen(file: &str) -> Option<PathBuf> {
     let directory = std::env::var_os("HOLDFAST_PROGRAMS")?;
     Some(PathBuf::from(directory).join(file)).filter(|path| path.exists())
 }
 
-/// Garage of a version.
+/// Garage of a version. With `HOLDFAST_CHEAP_ARGON2`, it is the build that checks the admin token in microseconds instead of 30 ms.
 pub fn garage(version: &str) -> Result<PathBuf> {
-    whole(&format!("garage-{version}"), "garage")
+    if std::env::var_os("HOLDFAST_CHEAP_ARGON2").is_some_and(|value| !value.is_empty()) {
+        return whole(&format!("garage-{version}-cheap_argon2"), "garage");
+    }
+    whole(&format!("garage-{version}"), "garage").map_err(|error| match error {
+        Error::NoAsset(path) => {
+            Error::other(format!("{} is missing: run `tests/assets.sh garage {version}`", path.display()))
+        }
+        other => other,
+    })
 }
 
 /// [`GARAGE`], optimized as a whole; built by `tests/assets.sh bench`.

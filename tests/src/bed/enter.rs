@@ -21,7 +21,7 @@ use std::process::{Command, ExitStatus};
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitStatus, wait};
 use nix::unistd::{Gid, Pid, Uid};
 
@@ -136,14 +136,21 @@ fn init() -> Result<Infallible> {
         Pid::from_raw(program.id().try_into().map_err(|_| Error::other("an impossible process id"))?);
     loop {
         match wait() {
-            Ok(WaitStatus::Exited(pid, code)) if pid == program => std::process::exit(code),
-            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == program => {
-                std::process::exit(128 + signal as i32)
-            }
+            Ok(WaitStatus::Exited(pid, code)) if pid == program => end(code),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == program => end(128 + signal as i32),
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(errno).doing(|| "waiting for the program inside the bed"),
         }
     }
+}
+
+/// Ends the test environment. The kernel would kill its processes too, but their CPU time counts for this program only if it collects them.
+fn end(code: i32) -> ! {
+    // From PID 1, this reaches every other process of its own namespace, and no others.
+    if Pid::this().as_raw() == 1 && kill(Pid::from_raw(-1), Signal::SIGKILL).is_ok() {
+        while matches!(wait(), Ok(_) | Err(Errno::EINTR)) {}
+    }
+    std::process::exit(code)
 }
 
 fn reexec(stage: &str, root: &Path) -> Result<Command> {

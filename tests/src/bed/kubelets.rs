@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
-use libtest_mimic::{Arguments, Trial};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
@@ -21,7 +20,6 @@ use crate::bed::daemon::Daemon;
 use crate::bed::{self, Bed, assets, tools, wait};
 use crate::error::{Doing as _, Error, Result};
 use crate::site::garage_image;
-use crate::suite::{self, Test};
 
 /// Set by `tests/cluster/run` for the suite that it supervises.
 const SUPERVISED: &str = "HOLDFAST_CGROUPS";
@@ -29,43 +27,30 @@ const SUPERVISED: &str = "HOLDFAST_CGROUPS";
 const REQUIRED: &str = "HOLDFAST_KUBELET";
 /// The default image of the Job that `kubectl holdfast disk --job` prints.
 pub(super) const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
-/// A boot includes the import of all images, on a machine that may be compiling at the same time.
+/// A boot includes the import of all images, on a machine that runs other suites too.
 const BOOT: Duration = Duration::from_secs(600);
 /// Disk images are sparse: only what is written takes memory.
 const SYSTEM_DISK: u64 = 8 << 30;
 
-/// Runs tests that need real kubelets, in order. Where the machine cannot run them, says why and reports them as ignored.
-pub fn run_scenario(name: &str, tests: Vec<Test>) -> ExitCode {
-    let arguments = Arguments::from_args();
-    if arguments.list || [SUPERVISED, suite::NO_BED].iter().any(|name| std::env::var_os(name).is_some()) {
-        return suite::run_scenario(name, &bed::Options::default(), tests);
+/// Runs this program again under `tests/cluster/run`, and returns `None` there. On a machine that cannot run real kubelets, it returns
+/// the reason why they are skipped.
+pub(crate) fn supervise() -> Result<Option<String>> {
+    if std::env::var_os(SUPERVISED).is_some() {
+        return Ok(None);
     }
-    let supervisor = script("run");
-    let failure =
-        match std::process::Command::new(&supervisor).arg("--check").stderr(Stdio::inherit()).output() {
-            Ok(check) if check.status.success() => match std::env::current_exe() {
-                Ok(suite) => std::process::Command::new(&supervisor)
-                    .arg(suite)
-                    .args(std::env::args_os().skip(1))
-                    .exec()
-                    .to_string(),
-                Err(error) => error.to_string(),
-            },
-            Ok(check) => {
-                let why = String::from_utf8_lossy(&check.stdout).trim().to_owned();
-                if std::env::var(REQUIRED).as_deref() != Ok("required") {
-                    println!("{name}: skipped: {why}");
-                    let skipped = |test: &Test| {
-                        Trial::test(test.name, || Err("skipped".into())).with_ignored_flag(true)
-                    };
-                    return libtest_mimic::run(&arguments, tests.iter().map(skipped).collect()).exit_code();
-                }
-                format!("{why}, and {REQUIRED}=required does not allow skipping it")
-            }
-            Err(error) => format!("{}: {error}", supervisor.display()),
-        };
-    eprintln!("{name}: the suite cannot run: {failure}");
-    ExitCode::FAILURE
+    let mut supervisor = std::process::Command::new(script("run"));
+    let check = std::process::Command::new(script("run")).arg("--check").stderr(Stdio::inherit()).output();
+    let check = check.doing(|| "checking whether this machine can run kubelets")?;
+    if check.status.success() {
+        supervisor.arg(std::env::current_exe().doing(|| "finding this program")?);
+        return Err(supervisor.args(std::env::args_os().skip(1)).exec())
+            .doing(|| "starting tests/cluster/run");
+    }
+    let why = String::from_utf8_lossy(&check.stdout).trim().to_owned();
+    if std::env::var(REQUIRED).as_deref() == Ok("required") {
+        return Err(Error::other(format!("{why}, and {REQUIRED}=required does not allow skipping it")));
+    }
+    Ok(Some(why))
 }
 
 /// The Nodes `kn-1`, `kn-2` and so on.

@@ -52,9 +52,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        // `make soak` runs the same suites on the oldest one.
-        let kubernetes =
-            std::env::var("HOLDFAST_KUBERNETES").unwrap_or_else(|_| assets::KUBERNETES.to_owned());
+        let kubernetes = assets::kubernetes();
         Self { kubernetes, real_times: false, optimized_garage: false, long_tests: false }
     }
 }

@@ -7,8 +7,8 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
-use crate::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, writer_of};
-use crate::tenant::{Shared, accepted, credentials, grant, importing, login, refused, secret, with};
+use super::tenant::{Shared, accepted, credentials, grant, importing, login, refused, secret, with};
+use crate::buckets::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, writer_of};
 
 const COSI: &str = "garage.rajsingh.info/cosi-managed";
 

@@ -9,11 +9,11 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
-use crate::support::{BUCKET, KEY, eventually, object, text, writer_of};
-use crate::tenant::Order::{ApplyFirst, PruneFirst};
-use crate::tenant::{
+use super::tenant::Order::{ApplyFirst, PruneFirst};
+use super::tenant::{
     Application, Shared, accepted, credentials, grant, importing, login, name, refused, with,
 };
+use crate::buckets::support::{BUCKET, KEY, eventually, object, text, writer_of};
 
 pub async fn a_bucket_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
@@ -203,8 +203,8 @@ pub async fn a_bucket_and_its_key_move_to_another_namespace_without_a_failed_req
     }
     // Nothing depends on the previous namespaces any longer.
     for namespace in ["books-1", "books-2"] {
-        world.delete(crate::support::GRANT, &format!("{namespace}/move")).await?;
-        world.delete(crate::support::GRANT, namespace).await?;
+        world.delete(crate::buckets::support::GRANT, &format!("{namespace}/move")).await?;
+        world.delete(crate::buckets::support::GRANT, namespace).await?;
     }
     world.bed.kubectl(&["-n", "books-3", "delete", "secret", "app"]).await?;
     world.owns_secret("books-3/app", "books-3/app").await?;

@@ -9,11 +9,12 @@ use holdfast_tests::bed::Bed;
 use holdfast_tests::operator::is_operator_request;
 use holdfast_tests::proxy::{AdminProxy, Fault};
 use holdfast_tests::suite::TestResult;
+use holdfast_tests::times::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, writer_of};
-use crate::tenant::{Shared, accepted, grant, refused, secret};
+use super::tenant::{Shared, accepted, grant, refused, secret};
+use crate::buckets::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, writer_of};
 
 const CLUSTER: &str = "GarageCluster";
 /// Longer than the operator reuses the health and the lists of a cluster.
@@ -292,7 +293,7 @@ pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Ar
         // Garage cuts a list of 10,000 buckets, which makes it as useless as this one.
         let proxies = [bed.admin_proxy(&world.members[0])?, bed.admin_proxy(&world.members[1])?];
         inject(&proxies, "ListBuckets", &Fault::Garbage("{}"));
-        holdfast_tests::times::sleep(REUSED).await;
+        let_pass(REUSED).await;
         world.create(&[object(BUCKET, "too-early", json!({}))]).await?;
         world.until(BUCKET, "too-early", |bucket| bucket["status"]["phase"] == "Pending").await?;
         world.create(&[by_alias(false)]).await?;

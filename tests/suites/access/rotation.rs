@@ -7,8 +7,8 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
-use crate::support::{BUCKET, KEY, Result, eventually, object, text, writer_of};
-use crate::tenant::{Application, Shared, credentials, grant, importing, login, refused, with};
+use super::tenant::{Application, Shared, credentials, grant, importing, login, refused, with};
+use crate::buckets::support::{BUCKET, KEY, Result, eventually, object, text, writer_of};
 
 /// Starts an application as soon as the Secret has other credentials than `old`. Its first request must succeed.
 async fn reloaded(world: &Shared, secret: &str, bucket: &str, old: &str) -> Result<Application> {

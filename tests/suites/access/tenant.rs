@@ -9,11 +9,12 @@ use std::time::Duration;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::load::{Store, content};
 use holdfast_tests::site::{Member, Site, condition};
+use holdfast_tests::times::let_pass;
 use serde_json::{Value, json};
 use tokio::sync::{OnceCell, RwLock};
 use tokio::task::JoinHandle;
 
-use crate::support::{GRANT, KEY, Result, World, eventually, object};
+use crate::buckets::support::{GRANT, KEY, Result, World, eventually, object};
 
 /// The size of an application's objects.
 const SIZE: usize = 100;
@@ -121,7 +122,7 @@ impl Shared {
         }
         if order == Order::PruneFirst {
             // Long enough for an operator that acts at once, and short against the grace period.
-            holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+            let_pass(Duration::from_secs(1)).await;
             futures::future::try_join_all(new.chunks(1).map(|object| self.create(object))).await?;
         }
         for object in old {

@@ -15,8 +15,8 @@ use holdfast_tests::{Error, Result};
 use kube::Client;
 use tokio::time::Instant;
 
-use crate::support::{self, Place};
-use crate::verdict::verdict;
+use super::support::{self, Place};
+use super::verdict::verdict;
 
 pub async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed>) -> TestResult {
     for node in ["infra-1", "infra-2"] {

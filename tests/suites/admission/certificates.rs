@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{
+use super::support::{
     Place, allow_leader_election, bundle, clusters, post, replicas, request, webhook_client,
 };
 
@@ -86,7 +86,7 @@ pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) 
     let how = bed.kubectl(&["get", place.kind(), place.name(), "--show-managed-fields", "-o", how]).await?;
     assert_eq!(how.trim(), "Update");
     // Both work again.
-    let output = bed.apply(&crate::support::probe("default", "not-a-pair").to_string()).await;
+    let output = bed.apply(&super::support::probe("default", "not-a-pair").to_string()).await;
     assert!(output.is_err_and(|e| e.to_string().contains("V1 (")));
     bed.kubectl(&["-n", "many", "get", "garageclusters.v1beta1.garage.rajsingh.info"]).await?;
     Ok(())
@@ -124,8 +124,11 @@ pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Be
         }
     })
     .await?;
-    // One more leaf of the new one.
-    sleep(Duration::from_secs(45)).await;
+    load.until("one more certificate of each replica", {
+        let wanted = (load.certificates() + 2).max(6);
+        move |load| load.certificates() >= wanted
+    })
+    .await;
     let report = load.stop().await?;
     println!("{}", report.summary());
     assert!(report.failures.is_empty(), "{}", report.table());
@@ -138,7 +141,7 @@ pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Be
 
 pub async fn a_killed_replica_is_replaced_and_no_certificate_is_refused(bed: Arc<Bed>) -> TestResult {
     let load = Load::start(&bed).await?;
-    sleep(Duration::from_secs(5)).await;
+    load.until_requests(20).await;
     let victim = bed.replicas().await?.into_iter().next().unwrap();
     victim.agent.signal(NAMESPACE, &victim.pod, Signal::SIGKILL)?;
     let killed = Instant::now();
@@ -150,7 +153,7 @@ pub async fn a_killed_replica_is_replaced_and_no_certificate_is_refused(bed: Arc
         sleep(Duration::from_millis(200)).await;
     }
     let replaced = Instant::now();
-    sleep(Duration::from_secs(10)).await;
+    load.until_requests(100).await;
     let report = load.stop().await?;
     println!("replaced after {:?}; {}", replaced - killed, report.summary());
     // Requests to a terminated process fail, both those in flight and those sent before Kubernetes notices. No client may ever get
@@ -244,6 +247,31 @@ impl Load {
             tokio::spawn(by_clients(bed.clone(), tally.clone(), stop.clone())),
         ];
         Ok(Self { tally, stop, tasks, begun: Instant::now() })
+    }
+
+    /// How many different certificates the clients have been shown.
+    fn certificates(&self) -> usize {
+        self.tally.certificates.lock().unwrap().len()
+    }
+
+    async fn until(&self, what: &str, holds: impl Fn(&Self) -> bool) {
+        let begun = Instant::now();
+        while !holds(self) {
+            assert!(begun.elapsed() < 5 * MINUTE, "waited for {what}");
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// Waits for this many further requests, both through the API server and directly.
+    async fn until_requests(&self, more: u64) {
+        let counts = |load: &Self| {
+            [&load.tally.by_api_server, &load.tally.by_clients].map(|it| it.load(Ordering::Relaxed))
+        };
+        let before = counts(self);
+        self.until("further requests", |load| {
+            counts(load).iter().zip(before).all(|(now, then)| *now >= then + more)
+        })
+        .await;
     }
 
     async fn stop(self) -> Result<Report, tokio::task::JoinError> {

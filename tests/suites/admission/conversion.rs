@@ -10,7 +10,7 @@ use holdfast_tests::suite::TestResult;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::support::{clusters, get, post, replicas, request, webhook_client, without_admission};
+use super::support::{clusters, get, post, replicas, request, webhook_client, without_admission};
 
 const V1BETA1: &str = "garageclusters.v1beta1.garage.rajsingh.info";
 const POOLS_CARRIER: &str = "garage.rajsingh.info/v1beta2-node-local-pools";

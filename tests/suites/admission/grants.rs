@@ -8,7 +8,7 @@ use holdfast_tests::suite::TestResult;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::support::{post, request};
+use super::support::{post, request};
 
 const API: &str = "/apis/garage.rajsingh.info/v1beta1/namespaces";
 

@@ -10,7 +10,7 @@ use holdfast_tests::suite::TestResult;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::support::request;
+use super::support::request;
 
 /// Places that are tried for each kind of place in a schema.
 const EXAMPLES: usize = 2;

@@ -12,7 +12,7 @@ use holdfast_tests::{Error, Result};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::support::{CRD, clusters, get, replicas, request};
+use super::support::{CRD, clusters, get, replicas, request};
 
 /// A server-side apply of the GarageCluster `default/old`.
 async fn apply(bed: &Bed, manager: &str, version: &str, spec: &Value) -> Result<Value> {

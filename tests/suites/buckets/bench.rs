@@ -7,15 +7,15 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_tests::bed::{Bed, wait};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::let_pass;
 use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::support::{BUCKET, KEY, Result, World, eventually, object, writer_of};
+use super::support::{BUCKET, KEY, Result, World, eventually, object, writer_of};
 
 /// The numbers of buckets to measure, such as `50,1000`. Each bucket gets a quota and a key, and one more key reads them all.
-pub const SIZES: &str = "HOLDFAST_BUCKETS";
+const SIZES: &str = "HOLDFAST_BUCKETS";
 /// The seconds for which idle calls are counted. Defaults to 300.
 const IDLE: &str = "HOLDFAST_BUCKETS_IDLE";
 const CALLS: &str = "buckets_admin_calls_total";
@@ -34,7 +34,7 @@ pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
         assert_eq!(world.counts().await?, (size, size + 1));
 
         let before = world.metric(CALLS, "").await?;
-        sleep(Duration::from_secs(idle)).await;
+        let_pass(Duration::from_secs(idle)).await;
         let per_minute = (world.metric(CALLS, "").await? - before) * 60 / idle.max(1);
         println!("  idle: {per_minute} Admin API calls per minute, {} MB", megabytes(&world).await?);
 

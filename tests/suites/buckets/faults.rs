@@ -7,10 +7,10 @@ use holdfast_tests::bed::Bed;
 use holdfast_tests::proxy::Fault;
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::let_pass;
 use serde_json::json;
 
-use crate::support::{BUCKET, KEY, World, changes, eventually, object, text, writer_of};
+use super::support::{BUCKET, KEY, World, changes, eventually, object, text, writer_of};
 
 pub async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed).await?;
@@ -142,7 +142,7 @@ pub async fn a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off(b
         assert_eq!(text(&blocked, "phase"), "Deleting");
     }
     let mark = bed.audit_mark()?;
-    sleep(Duration::from_secs(8)).await;
+    let_pass(Duration::from_secs(8)).await;
     let attempts = bed
         .audited_since(mark)?
         .iter()

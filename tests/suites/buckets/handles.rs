@@ -11,7 +11,7 @@ use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{BUCKET, KEY, Result, World, changes, object, text, writer_of};
+use super::support::{BUCKET, KEY, Result, World, changes, object, text, writer_of};
 
 const CLUSTER: &str = "GarageCluster";
 

@@ -7,7 +7,7 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
-use crate::support::{BUCKET, KEY, Result, World, eventually, object, writer_of};
+use super::support::{BUCKET, KEY, Result, World, eventually, object, writer_of};
 
 const NAME: &str = "backups";
 const LABELS: &str = r#"{namespace="objects",cluster="site-a",bucket="backups"}"#;

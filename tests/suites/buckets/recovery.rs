@@ -9,7 +9,7 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
-use crate::support::{BUCKET, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of};
+use super::support::{BUCKET, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of};
 
 const CLUSTER: &str = "GarageCluster";
 

@@ -8,7 +8,7 @@ use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::population::{Population, Reading};
 use holdfast_tests::site::{Member, Pool, Site, condition};
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::{let_pass, sleep};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -181,7 +181,7 @@ async fn clean_up_uploads(bed: &Bed, site: &Site) -> Result<()> {
     if cleaned["uploadsDeleted"] != 0 {
         println!("interrupted uploads: {cleaned}");
     }
-    sleep(Duration::from_secs(5)).await;
+    let_pass(Duration::from_secs(5)).await;
     Ok(site.admin_post(&member, "RetryBlockResync?node=*", json!({"all": true})).await.map(drop)?)
 }
 

@@ -10,8 +10,8 @@ use holdfast_tests::secrets::{Shown, leaks};
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
+use super::{SCENARIO, SECOND, scenario};
 use crate::steps::{Admin, Result, eventually};
-use crate::{SCENARIO, SECOND, scenario};
 
 /// Runs a shell line in which `holdfast` stands for the plugin in the site's namespace. It names no site.
 async fn shell(admin: &Admin, line: &str) -> Result<String> {

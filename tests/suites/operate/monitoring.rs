@@ -19,8 +19,8 @@ use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::fields::{get, patch, wait_for};
-use crate::{STEP_TIMEOUT, site};
+use super::fields::{get, patch, wait_for};
+use super::{STEP_TIMEOUT, site};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 

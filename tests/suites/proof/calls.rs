@@ -15,7 +15,7 @@ use rand::seq::SliceRandom as _;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::sites::{Fixture, PROOF, STEP_TIMEOUT, verification};
+use super::sites::{Fixture, PROOF, STEP_TIMEOUT, verification};
 
 const LAUNCH: &str = "LaunchRepairOperation";
 /// The calls that each reconcile of a proof reads from.

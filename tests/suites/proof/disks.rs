@@ -10,7 +10,7 @@ use holdfast_tests::suite::TestResult;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::sites::{Fixture, STEP_TIMEOUT};
+use super::sites::{Fixture, STEP_TIMEOUT};
 
 /// The data volume in Garage's container.
 const DATA: &str = "/data/data";

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::{let_pass, sleep};
 use nix::sys::signal::Signal;
 use tokio::time::Instant;
 
-use crate::sites::{Fixture, MINUTE, STEP_TIMEOUT, verification};
+use super::sites::{Fixture, MINUTE, STEP_TIMEOUT, verification};
 
 /// A node goes down in its own tables turn, while its peers have theirs, and comes back without
 /// the items of the meantime but with their blocks, which a blocks repair would delete.
@@ -82,7 +82,7 @@ pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>
     fixture.write(10).await?;
     fixture.reason_with("Partial", &["does not see node"]).await?;
     // Long enough for several reconciles and a retry of the deferred nodes.
-    sleep(Duration::from_secs(40)).await;
+    let_pass(Duration::from_secs(40)).await;
     let reported = fixture.reason("Partial").await?;
     for cut in &members[..2] {
         let id = fixture.site.identity(&bed, &cut.node).await?;

@@ -6,9 +6,10 @@ use std::time::Duration;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::suite::TestResult;
+use holdfast_tests::times::let_pass;
 use serde_json::json;
 
-use crate::sites;
+use super::sites;
 
 /// Two rounds of turns with their pauses, and the quiet period of Garage's default rpcTimeout, take about 20 minutes.
 const WITHIN: Duration = Duration::from_secs(2400);
@@ -26,7 +27,7 @@ pub async fn a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest
         let (site, load) = sites::made(&bed, site).await?;
         site.verify(&bed, "at-leisure", WITHIN).await?;
         // The last value of a proof is written with its end.
-        holdfast_tests::times::sleep(Duration::from_secs(90)).await;
+        let_pass(Duration::from_secs(90)).await;
         stays_idle(&bed, &site, IDLE).await?;
         load.verify().await.map(|_| ())
     };

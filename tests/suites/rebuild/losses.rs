@@ -3,7 +3,7 @@
 use holdfast_tests::site::condition;
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, Kind, REMOVED};
+use super::fixture::{Fixture, Kind, REMOVED};
 use crate::steps::{Result, WITHIN, eventually};
 
 /// The index of the member that is lost. It is always the same, so the others keep every object without a proof in between.

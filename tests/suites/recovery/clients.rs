@@ -69,5 +69,5 @@ impl Clients {
 /// A failed request counts as slower than any other.
 async fn timed<T>(request: impl Future<Output = Result<T, Error>>) -> Duration {
     let begun = Instant::now();
-    request.await.map_or(crate::STEP_TIMEOUT, |_| begun.elapsed())
+    request.await.map_or(super::STEP_TIMEOUT, |_| begun.elapsed())
 }

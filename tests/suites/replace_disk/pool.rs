@@ -8,8 +8,8 @@ use holdfast_tests::site::{Pool, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
+use super::{OBJECTS, read_back, write};
 use crate::steps::{Admin, Result, eventually};
-use crate::{OBJECTS, read_back, write};
 
 async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::new(assets::GARAGE);

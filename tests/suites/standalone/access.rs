@@ -12,9 +12,9 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::garages::{Error, TOKEN};
-use crate::stopping::{eventually, until};
-use crate::{Fixture, expect_output, program};
+use super::garages::{Error, TOKEN};
+use super::stopping::{eventually, until};
+use super::{Fixture, expect_output, program};
 
 const ALL_QUERIED: &str = "ok  every storage node was queried directly";
 
@@ -52,7 +52,7 @@ async fn reconfigure(
 /// Repeats `status` until its output has these words. Nodes need some time to reconnect after a restart.
 pub async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
     eventually(async || {
-        let (_, output, log) = crate::end(command().spawn()?).await?;
+        let (_, output, log) = super::end(command().spawn()?).await?;
         let all = output + &log;
         if words.iter().all(|word| all.contains(word)) {
             Ok(())
@@ -83,7 +83,7 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     status_shows(|| with("status", TOKEN, &[]), &[ALL_QUERIED]).await?;
     status_shows(|| with("status", TOKEN, &["--no-discovery"]), &["add its address to --nodes"]).await?;
     let on_a_node = || {
-        let mut command = crate::bare("status");
+        let mut command = super::bare("status");
         command.args(["--no-discovery", "--nodes", &at[1..].join(","), "--config"]).arg(&config);
         command
     };
@@ -107,7 +107,7 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     expect_output(with("status", &few, &[]), 1, &["lacks the scope GetNodeInfo"]).await?;
     let scopes = [&scopes[..], &["GetNodeInfo", "ListBlockErrors", "GetWorkerInfo"]].concat();
     let read_only = scoped_token(&fixture, &scopes).await?;
-    crate::quotas::a_full_bucket_fails_the_status(&fixture, &read_only, |token, args| {
+    super::quotas::a_full_bucket_fails_the_status(&fixture, &read_only, |token, args| {
         with("status", token, args)
     })
     .await?;

@@ -10,10 +10,10 @@ use nix::unistd::Pid;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::garages::{Disks, Error, RPC_TIMEOUT};
-use crate::replacing::{fail, is_replaced, variables};
-use crate::stopping::until;
-use crate::{Fixture, OBJECTS, end, expect_output, is_late, program};
+use super::garages::{Disks, Error, RPC_TIMEOUT};
+use super::replacing::{fail, is_replaced, variables};
+use super::stopping::until;
+use super::{Fixture, OBJECTS, end, expect_output, is_late, program};
 
 /// Substrings of the requests that a proof sends once or rarely, in order.
 const SELDOM: [&str; 4] =

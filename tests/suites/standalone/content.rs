@@ -9,13 +9,13 @@ use holdfast_reconciler::garage::Nodes;
 use holdfast_reconciler::proof::Timings;
 use holdfast_tests::bed::assets;
 use holdfast_tests::bed::disks::Disks;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::let_pass;
 use serde_json::{Value, json};
 
-use crate::access::status_shows;
-use crate::garages::{Error, Garage, RPC_TIMEOUT};
-use crate::stopping::{eventually, until};
-use crate::{Fixture, OBJECTS, end, evidence, expect_output, program};
+use super::access::status_shows;
+use super::garages::{Error, Garage, RPC_TIMEOUT};
+use super::stopping::{eventually, until};
+use super::{Fixture, OBJECTS, end, evidence, expect_output, program};
 
 const STATE: &str = "state.json";
 
@@ -126,7 +126,7 @@ async fn one_node(version: &str) -> Result<(), Error> {
     }
     fixture.garages.connect().await?;
     // A scrub that nobody observed for this long is repeated.
-    sleep(Duration::from_secs(Timings::short().silence.unsigned_abs())).await;
+    let_pass(Duration::from_secs(Timings::short().silence.unsigned_abs())).await;
 
     let (code, output, log) = end(command(&fixture, "verify", &["--content", "-o", "json"]).spawn()?).await?;
     assert!(code == Some(0) && log.contains("Resuming the unfinished proof of content"), "{output}{log}");

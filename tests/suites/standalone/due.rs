@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::times::sleep;
 
-use crate::garages::Error;
-use crate::{Fixture, PROOF, end, evidence, expect_output};
+use super::garages::Error;
+use super::{Fixture, PROOF, end, evidence, expect_output};
 
 const STATE: &str = "state.json";
 

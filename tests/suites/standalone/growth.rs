@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store};
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::let_pass;
 use tokio::process::Command;
 
-use crate::garages::{Error, Garages, TOKEN};
-use crate::stopping::until;
-use crate::{Fixture, OBJECT, OBJECTS, expect_output, program};
+use super::garages::{Error, Garages, TOKEN};
+use super::stopping::until;
+use super::{Fixture, OBJECT, OBJECTS, expect_output, program};
 
 const DEAD: usize = 2;
 const ADDED: usize = 3;
@@ -55,7 +55,7 @@ pub async fn a_node_that_died_while_a_fourth_was_added_is_removed_after_the_step
     let fixture = interrupted_growth().await?;
     let dead = fixture.garages.nodes[DEAD].id;
     garage(&fixture, 0, "layout skip-dead-nodes --version 3").await?;
-    sleep(Duration::from_secs(30)).await;
+    let_pass(Duration::from_secs(30)).await;
     let synced = async || -> Result<usize, Error> {
         let history = fixture.garages.client(0).history().await?;
         Ok(history.trackers.iter().flatten().filter(|(_, tracker)| tracker.sync == history.current).count())
@@ -66,7 +66,7 @@ pub async fn a_node_that_died_while_a_fourth_was_added_is_removed_after_the_step
 
     for node in LIVING {
         garage(&fixture, node, "repair --yes tables").await?;
-        sleep(Duration::from_secs(3)).await;
+        let_pass(Duration::from_secs(3)).await;
         until("the tables of the objects are synced", async || {
             let workers = garage(&fixture, node, "worker list").await?;
             let is_idle = |table| {

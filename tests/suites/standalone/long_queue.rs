@@ -11,8 +11,8 @@ use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::times::sleep;
 use jiff::Timestamp;
 
-use crate::garages::{Error, Garage, Garages, TOKEN};
-use crate::{Fixture, end, program};
+use super::garages::{Error, Garage, Garages, TOKEN};
+use super::{Fixture, end, program};
 
 /// Blocks in the queue, and how many of them are in error.
 const QUEUES: [(u64, u64); 6] =

@@ -5,13 +5,13 @@ use std::time::Duration;
 use holdfast_reconciler::garage::Nodes;
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store};
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::let_pass;
 use serde_json::json;
 
-use crate::access::admin_call;
-use crate::garages::{Error, RPC_TIMEOUT, TOKEN};
-use crate::stopping::until;
-use crate::{Fixture, OBJECT, OBJECTS, end, evidence, expect_output, program};
+use super::access::admin_call;
+use super::garages::{Error, RPC_TIMEOUT, TOKEN};
+use super::stopping::until;
+use super::{Fixture, OBJECT, OBJECTS, end, evidence, expect_output, program};
 
 const STATE: &str = "state.json";
 
@@ -53,7 +53,7 @@ pub async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is()
     let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
     let (client, first) = (fixture.garages.client(0), fixture.garages.nodes[0].id);
     // Dates are compared in whole seconds.
-    sleep(Duration::from_secs(2)).await;
+    let_pass(Duration::from_secs(2)).await;
     admin_call(&fixture, "LaunchRepairOperation?node=self", json!({"repairType": {"scrub": "start"}}))
         .await?;
     until("the scrub is complete", async || {

@@ -11,11 +11,11 @@ use holdfast_tests::bed::assets;
 use holdfast_tests::load::content;
 use serde_json::{Value, json};
 
-use crate::access::scoped_token;
-use crate::garages::Error;
-use crate::replacing::fail;
-use crate::stopping::until;
-use crate::{Fixture, OBJECT, OBJECTS, end, expect_output, program};
+use super::access::scoped_token;
+use super::garages::Error;
+use super::replacing::fail;
+use super::stopping::until;
+use super::{Fixture, OBJECT, OBJECTS, end, expect_output, program};
 
 const KEY: &str = "a b+c&key=%2F/\"é\"\u{1b}[2J\u{9b}\n";
 const KEY_AS_SHOWN: &str = r#""a b+c&key=%2F/\"é\"\u{1b}[2J\u{9b}\n""#;
@@ -28,7 +28,7 @@ fn command(fixture: &Fixture, name: &str, args: &[&str]) -> Command {
 }
 
 fn files(fixture: &Fixture) -> Result<BTreeSet<PathBuf>, Error> {
-    let each: Result<Vec<_>, _> = fixture.garages.nodes.iter().map(crate::garages::Garage::blocks).collect();
+    let each: Result<Vec<_>, _> = fixture.garages.nodes.iter().map(super::garages::Garage::blocks).collect();
     let is_complete = |file: &PathBuf| file.extension().is_none_or(|it| it == "zst");
     Ok(each?.into_iter().flatten().filter(is_complete).collect())
 }

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::access::{admin_call, status_shows};
-use crate::garages::{Error, TOKEN};
-use crate::{Fixture, OBJECT, OBJECTS, end, expect_output};
+use super::access::{admin_call, status_shows};
+use super::garages::{Error, TOKEN};
+use super::{Fixture, OBJECT, OBJECTS, end, expect_output};
 
 /// `status` makes the command with a token and arguments. The token `limited` has only the scopes that it needs without `--buckets`.
 pub async fn a_full_bucket_fails_the_status(

@@ -8,8 +8,8 @@ use holdfast_tests::bed::assets;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-use crate::garages::{Error, Garages, TOKEN};
-use crate::{Fixture, end, program};
+use super::garages::{Error, Garages, TOKEN};
+use super::{Fixture, end, program};
 
 /// One line on standard error that names what is wrong, and this exit code.
 async fn refused(mut command: Command, code: i32, words: &[&str]) -> Result<(), Error> {
@@ -18,7 +18,7 @@ async fn refused(mut command: Command, code: i32, words: &[&str]) -> Result<(), 
         let (ended, output, log) = end(command.spawn()?).await?;
         tries -= 1;
         // On an overloaded machine, Garage answers late and the command refuses for that reason instead.
-        if tries == 0 || words.iter().all(|word| log.contains(word)) || !crate::is_late(&log) {
+        if tries == 0 || words.iter().all(|word| log.contains(word)) || !super::is_late(&log) {
             break (ended, output, log);
         }
     };

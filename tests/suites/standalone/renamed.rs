@@ -11,9 +11,9 @@ use holdfast_reconciler::observe::{Ask, Limits, observe_garage};
 use holdfast_tests::bed::assets;
 use tokio::net::TcpListener;
 
-use crate::garages::{Error, TOKEN};
-use crate::stopping::until;
-use crate::{Fixture, expect_output, program};
+use super::garages::{Error, TOKEN};
+use super::stopping::until;
+use super::{Fixture, expect_output, program};
 
 /// Changes the body of the answer to a path.
 type Rename = fn(&str, &str) -> String;

@@ -9,10 +9,10 @@ use holdfast_reconciler::observe::{Role, StagedChange};
 use holdfast_tests::bed::assets;
 use serde_json::json;
 
-use crate::access::{admin_call, scoped_token};
-use crate::garages::{Disks, Error, RPC_TIMEOUT, TOKEN};
-use crate::stopping::until;
-use crate::{Fixture, OBJECTS, end, expect_output, is_late, program};
+use super::access::{admin_call, scoped_token};
+use super::garages::{Disks, Error, RPC_TIMEOUT, TOKEN};
+use super::stopping::until;
+use super::{Fixture, OBJECTS, end, expect_output, is_late, program};
 
 /// `replace` for the node at `address`, with the first node as the only other address.
 fn replace(fixture: &Fixture, address: &str, args: &[&str]) -> Command {

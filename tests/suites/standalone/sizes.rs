@@ -9,8 +9,8 @@ use holdfast_reconciler::proof::Spent;
 use holdfast_tests::bed::{assets, operator_program};
 use tokio::process::Command;
 
-use crate::garages::{Error, TOKEN};
-use crate::{Fixture, OBJECT, evidence};
+use super::garages::{Error, TOKEN};
+use super::{Fixture, OBJECT, evidence};
 
 const SIZES: [usize; 3] = [3, 12, 30];
 /// How often the evidence is read.

@@ -14,8 +14,8 @@ use holdfast_tests::bed::assets;
 use holdfast_tests::load::Pace;
 use holdfast_tests::times::sleep;
 
-use crate::garages::{Error, Garage, Garages};
-use crate::{Fixture, OBJECT, OBJECTS, end, program};
+use super::garages::{Error, Garage, Garages};
+use super::{Fixture, OBJECT, OBJECTS, end, program};
 
 /// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
 const RPC_TIMEOUT: u64 = 30;
@@ -55,7 +55,7 @@ async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&st
         let all = output + &log;
         tries -= 1;
         if ended == Some(0) || tries == 0 || !LATE.iter().any(|late| all.contains(late)) {
-            return Err(crate::unexpected(&command, ended, code, words, &all));
+            return Err(super::unexpected(&command, ended, code, words, &all));
         }
     }
 }
@@ -195,12 +195,11 @@ pub async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> R
     fixture.load.write(6, OBJECT).await?;
     let missed = blocks(&fixture.garages.nodes[0])?;
     // The last write returns before its third copy has failed.
-    sleep(Duration::from_secs(2)).await;
-    // No client writes now, so the counters do not rise. The broken node itself may stop.
     let (other, broken_node) = (["may-stop", &ids[0]], ["may-stop", &ids[2]]);
     let named = [ids[2].as_str(), "has missed writes"];
+    eventually(async || expect_output(&fixture, &["status"], 3, &named).await.map(drop)).await?;
+    // No client writes now, so the counters do not rise. The broken node itself may stop.
     expect_output(&fixture, &other, 3, &named).await?;
-    expect_output(&fixture, &["status"], 3, &named).await?;
     expect_output(&fixture, &broken_node, 0, &["yes: "]).await?;
     fixture.load.run(PACE);
     expect_output(&fixture, &other, 3, &[&ids[2]]).await?;

@@ -631,6 +631,7 @@ impl Model for Hold {
 #[rstest]
 #[case::in_a_pool(MemberName::in_pool("fast", "kn-3").unwrap())]
 #[case::on_claims(MemberName::on_claims("site-storage-2").unwrap())]
+#[ignore = "ci: the model is slow"]
 fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends(#[case] member: MemberName) {
     check(&format!("hold of {member}"), Hold { member, bug: Bug::None, bounds: Bounds::of(2, 1) }, 20_000);
 }
@@ -638,6 +639,7 @@ fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends(#[c
 #[rstest]
 #[case::in_a_pool(MemberName::in_pool("fast", "kn-3").unwrap())]
 #[case::on_claims(MemberName::on_claims("site-storage-2").unwrap())]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: MemberName) {
     for (bug, faults, property) in [
         (Bug::TrustsTheFirstHeartbeat, 2, SAFE),

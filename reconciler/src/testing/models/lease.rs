@@ -463,12 +463,14 @@ impl Model for Election {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn two_replicas_never_lead_or_write_at_once_and_one_leads_soon_after_the_last_fault() {
     // A lease runs out and is taken over in that time.
     check("lease", Election { bug: Bug::None, bounds: Bounds::of(4, 1) }, 20_000);
 }
 
 #[test]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_lease_finds_each_seeded_bug() {
     for (bug, faults, property) in [
         (Bug::NoCompareAndSwap, 1, LEADERS),

@@ -17,7 +17,7 @@
 //!
 //! `cargo test --workspace --lib -- model --nocapture` prints how many states each model explored. `HOLDFAST_MODEL_FAULTS` and
 //! `HOLDFAST_MODEL_END` extend the search beyond the time limit of a test. The longest runs need optimized code: `tests/simulation.sh`,
-//! which `make test` runs.
+//! which `make soak` runs.
 // States are small and numerous, and a model lists each action separately.
 #![allow(clippy::large_enum_variant, clippy::match_same_arms, clippy::option_option)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]

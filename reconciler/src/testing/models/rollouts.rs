@@ -403,11 +403,13 @@ impl Model for Rollouts {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn a_rollout_takes_one_member_at_a_time_and_a_hold_goes_first() {
     check("rolls", Rollouts { bug: Bug::None, bounds: Bounds::of(3, 1) }, 5_000);
 }
 
 #[test]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_rollouts_finds_each_seeded_bug() {
     for bug in [Bug::TwoAtOnce, Bug::HoldsBesideIt, Bug::BelievesTheCache] {
         catches(&format!("{bug:?}"), Rollouts { bug, bounds: Bounds { end: 3, faults: 1 } }, ONE);

@@ -484,18 +484,19 @@ impl Model for Sites {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn sites_take_turns_by_what_they_see_of_each_other_and_every_proof_ends() {
     check("sites", Sites::new(&[1, 2], Bug::None, Bounds::of(12, 0)), 5_000);
 }
 
 #[test]
-#[ignore = "too long unless it is optimized; tests/simulation.sh runs it"]
+#[ignore = "soak: it takes too long unless it is optimized"]
 fn sites_take_turns_also_when_a_garage_restarts() {
     check("sites and a restart", Sites::new(&[1, 2], Bug::None, Bounds::of(8, 1)), 50_000);
 }
 
 #[test]
-#[ignore = "too long unless it is optimized; tests/simulation.sh runs it"]
+#[ignore = "soak: it takes too long unless it is optimized"]
 fn two_followers_take_turns_too() {
     check("three sites", Sites::new(&[1, 1, 1], Bug::None, Bounds::of(12, 0)), 100_000);
 }
@@ -518,6 +519,7 @@ fn two_sites_that_are_asked_at_once_sync_their_tables_side_by_side() {
 }
 
 #[test]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_sites_finds_each_seeded_bug() {
     for (bug, faults, property) in [
         (Bug::NeverYields, 0, ONE),

@@ -666,13 +666,14 @@ impl Model for Turns {
 }
 
 #[test]
-#[ignore = "a minute of processor time when it is optimized; tests/simulation.sh runs it"]
+#[ignore = "soak: it takes a minute of CPU time when it is optimized"]
 fn one_repair_of_ours_runs_at_a_time_whatever_fails_and_every_proof_ends() {
     // Long enough for a proof to be verified, for a scan that is launched again, and for a partial proof.
     check("turns", Turns { bug: Bug::None, bounds: Bounds::of(9, 1) }, 500_000);
 }
 
 #[test]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_turns_finds_each_seeded_bug() {
     for (bug, faults, property) in [
         (Bug::LaunchesUnwritten, 1, RECORDED),

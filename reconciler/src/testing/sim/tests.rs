@@ -6,7 +6,7 @@ use super::invariants::Broken;
 use super::observe::ReadFault;
 use super::*;
 
-/// `HOLDFAST_SIM_SCHEDULES` scales it: 50,000 in `make test`, 300,000 in `make soak`.
+/// `HOLDFAST_SIM_SCHEDULES` scales it: 300,000 in `make soak`.
 fn schedules() -> u64 {
     std::env::var("HOLDFAST_SIM_SCHEDULES").ok().and_then(|s| s.parse().ok()).unwrap_or(2_000)
 }
@@ -89,7 +89,7 @@ fn first_failure(from: u64, count: u64, mutation: Mutation) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "minutes of processor time unoptimized: tests/simulation.sh runs it optimized"]
+#[ignore = "soak: it takes minutes of CPU time"]
 fn no_schedule_of_faults_breaks_an_invariant_and_all_converge_when_the_faults_stop() {
     let from = std::env::var("HOLDFAST_SIM_FROM").ok().and_then(|s| s.parse().ok()).unwrap_or(0);
     if let Some(seed) = first_failure(from, schedules(), Mutation::None) {
@@ -206,7 +206,7 @@ fn a_disk_that_an_old_release_filled_without_a_word_is_not_proven_without_a_scru
 }
 
 #[test]
-#[ignore = "minutes of processor time unoptimized: tests/simulation.sh runs it optimized"]
+#[ignore = "soak: it takes minutes of CPU time"]
 fn every_seeded_bug_is_caught_by_the_invariant_that_is_there_for_it() {
     let mut missed = Vec::new();
     for mutation in Mutation::ALL {

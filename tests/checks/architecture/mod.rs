@@ -1,10 +1,10 @@
 //! Checks the direction of dependencies between crates: `src -> {webhook, reconciler, certs, terminal} -> crds`. The crates in the
 //! middle never import each other, and `crds` does no I/O. `layers` checks the modules within the crates.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod backends;
 mod imports;
 mod layers;
+mod sleeps;
 mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,12 +1,10 @@
 //! An administrator's tasks: install with helm, use the plugin, swap a disk, upgrade, roll back, uninstall and reinstall. Also
 //! checks the operator's requests to the API server.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod fields;
 mod monitoring;
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +19,7 @@ use holdfast_tests::load::Load;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::roles::Permission;
 use holdfast_tests::site::{Site, condition};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use monitoring::the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site;
 use serde_json::{Value, json};
@@ -31,25 +29,24 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const CRD: &str = "garageclusters.garage.rajsingh.info";
 const NODE: &str = "kn-3";
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "operate",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(the_chart_installs_with_its_defaults_and_its_own_test_passes),
-            test!(the_plugin_shows_and_proves_a_site),
-            test!(lint_validates_against_the_cluster_what_it_cannot_offline),
-            test!(a_disk_is_swapped_with_nothing_but_the_plugin),
-            test!(the_plugin_gives_no_answer_while_the_operator_is_stopped),
-            test!(an_upgrade_and_a_rollback_start_no_repair_and_void_nothing),
-            test!(an_unsupported_field_gets_a_warning_and_a_condition),
-            test!(a_service_monitor_follows_the_spec_once_its_crd_exists),
-            test!(the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site),
-            test!(every_permission_is_used_and_nothing_else_is_needed),
-            test!(beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns),
+            test!(Ci, the_chart_installs_with_its_defaults_and_its_own_test_passes),
+            test!(Ci, the_plugin_shows_and_proves_a_site),
+            test!(Ci, lint_validates_against_the_cluster_what_it_cannot_offline),
+            test!(Ci, a_disk_is_swapped_with_nothing_but_the_plugin),
+            test!(Ci, the_plugin_gives_no_answer_while_the_operator_is_stopped),
+            test!(Ci, an_upgrade_and_a_rollback_start_no_repair_and_void_nothing),
+            test!(Ci, an_unsupported_field_gets_a_warning_and_a_condition),
+            test!(Ci, a_service_monitor_follows_the_spec_once_its_crd_exists),
+            test!(Ci, the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site),
+            test!(Ci, every_permission_is_used_and_nothing_else_is_needed),
+            test!(Ci, beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns),
             // Runs last, because the operator's roles are removed while it still runs.
-            test!(after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_site),
-            test!(who_leaves_for_good_by_the_documentation_leaves_only_the_disks),
+            test!(Ci, after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_site),
+            test!(Ci, who_leaves_for_good_by_the_documentation_leaves_only_the_disks),
         ],
     )
 }

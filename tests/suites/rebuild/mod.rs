@@ -1,33 +1,26 @@
 //! A site comes back from its disks and its manifests after its Kubernetes objects were lost. The tests run the commands of the page
 //! "Back up and restore", and read every object back with the credentials from before.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod fixture;
 mod losses;
-#[path = "../claims/steps.rs"]
-#[allow(dead_code, reason = "other suites use the rest")]
-mod steps;
 
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use fixture::{Fixture, Kind};
 use holdfast_tests::bed::{self, Bed};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use losses::{Disaster, Loss};
 
-fn main() -> ExitCode {
-    suite::run_parallel(
-        "rebuild",
-        &bed::Options { long_tests: true, ..bed::Options::default() },
+pub fn suite() -> Suite {
+    Suite::parallel(
+        bed::Options { long_tests: true, ..bed::Options::default() },
         3,
-        // `make test` runs the first.
         vec![
-            test!(a_site_with_a_dead_member_comes_back_on_a_new_kubernetes),
-            test!(the_default_group_survives_each_loss_of_its_objects),
-            test!(hand_written_members_survive_each_loss_of_their_objects),
-            test!(a_pool_survives_each_loss_of_its_objects),
+            test!(Ci, a_site_with_a_dead_member_comes_back_on_a_new_kubernetes),
+            test!(Soak, the_default_group_survives_each_loss_of_its_objects),
+            test!(Soak, hand_written_members_survive_each_loss_of_their_objects),
+            test!(Soak, a_pool_survives_each_loss_of_its_objects),
         ],
     )
 }

@@ -1,6 +1,5 @@
 //! Measures how long a member with empty disks takes to refill, with the operator's settings and with Garage's defaults. `make
 //! suite NAME=recovery` prints the results. No duration is asserted.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod clients;
 #[path = "../../../crds/benches/common/processors.rs"]
@@ -8,7 +7,6 @@ mod processors;
 
 use std::fmt;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +16,8 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::Load;
 use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use processors::{Shares, Ticks};
 use serde_json::json;
@@ -37,9 +36,9 @@ const BEFORE: Duration = Duration::from_secs(30);
 /// How often the new disks are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-fn main() -> ExitCode {
+pub fn suite() -> Suite {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
-    suite::run("recovery", &options, vec![test!(a_disk_is_replaced_and_filled_again)])
+    Suite::sequence(options, vec![test!(Bench, a_disk_is_replaced_and_filled_again)])
 }
 
 fn asked(variable: &str, default: u32) -> u32 {
@@ -74,7 +73,7 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     store.set_endpoints(&rest);
     let clients = Clients::begin(store, requests());
     let ticks = Ticks::now();
-    sleep(BEFORE).await;
+    let_pass(BEFORE).await;
     let before = Meanwhile::of(&clients, ticks);
     let settings = site.resync_settings(&bed, NODE).await?;
 

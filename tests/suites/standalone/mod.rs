@@ -1,8 +1,7 @@
 //! The standalone commands on real Garage processes, without Kubernetes.
 //!
-//! This binary is also the program under test. Given a command name, it acts as `garage-holdfast` with short waits, which the
+//! The program of the suites is also the program under test. Given a command name, it acts as `garage-holdfast` with short waits, which the
 //! released program does not offer.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod access;
 mod calls;
@@ -23,16 +22,15 @@ mod stopping;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::Parser as _;
+use clap::{Parser as _, Subcommand as _};
 use holdfast_reconciler::garage::Nodes;
 use holdfast_reconciler::proof::{Timings, Workers};
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store, content};
-use holdfast_tests::times::{Times, sleep};
-use libtest_mimic::{Arguments, Failed, Trial};
+use holdfast_tests::suite::{StandaloneBody, Suite, Test, Tier};
+use holdfast_tests::times::{let_pass, sleep};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -55,94 +53,89 @@ enum Program {
     MissingBlocks(holdfast_alone::cli::MissingBlocks),
 }
 
-fn main() -> ExitCode {
-    if std::env::args().nth(1).is_some_and(|word| {
-        ["verify", "replace", "status", "may-stop", "missing-blocks"].contains(&word.as_str())
-    }) {
-        return match Program::parse() {
-            Program::Verify(args) => holdfast_alone::verify(&args, &Timings::short()),
-            Program::Replace(args) => holdfast_alone::replace(&args, &Timings::short()),
-            Program::Status(args) => holdfast_alone::status(&args),
-            Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
-            Program::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
-        };
-    }
-    let mut arguments = Arguments::from_args();
-    let times = Arc::new(Times::default());
-    if std::env::var_os("HOLDFAST_NO_BED").is_some() && !arguments.list {
-        println!("standalone: not run, HOLDFAST_NO_BED is set");
-        return ExitCode::SUCCESS;
-    }
-    // Each test has its own cluster and mostly waits, but concurrent suites need CPU time too.
-    arguments.test_threads = Some(arguments.test_threads.unwrap_or(2));
-    macro_rules! trials {
-        ($($test:path),* $(,)?) => {
-            vec![$(trial(stringify!($test), &times, $test)),*]
-        };
-    }
-    let mut trials = trials![
-        replacing::a_dead_node_is_replaced_with_one_command,
-        replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled,
-        access::one_address_is_enough_and_each_access_problem_names_its_cause,
-        content::the_last_intact_copy_is_passed_on_before_its_node_is_wiped,
-        content::corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible,
-        content::a_block_that_is_corrupt_on_every_node_is_not_verified,
-        lost_blocks_come_back_on_two_nodes,
-        missing::a_block_that_no_node_has_is_listed_with_its_objects,
-        lost_metadata::block_files_survive_a_change_of_the_database_engine,
-        lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is,
-        lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes,
-        refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
-        renamed::renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning,
-        a_node_may_stop_only_while_the_others_carry_the_cluster,
-        stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks,
-        stopping::a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled,
-        stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed,
-        stopping::a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled,
-    ];
-    // Minutes each: `make soak` runs them.
-    let long = trials![
-        calls::a_program_that_is_killed_at_every_call_goes_on_and_ends_proven,
-        calls::a_replacement_that_is_killed_at_every_call_resumes,
-        calls::a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage,
-        replacing::each_case_is_handled_on_the_oldest_garage,
-        replacing::one_of_four_nodes_is_replaced_with_a_scoped_token,
-        replacing::nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past,
-        replacing::with_two_copies_the_administrator_moves_the_role,
-        growth::a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook,
-        access::access_problems_name_their_cause_on_the_oldest_garage,
-        a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true,
-        three_programs_at_once_do_not_interfere,
-        with_an_address_too_few_nothing_is_proven_and_the_node_is_named,
-        lost_metadata::an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks,
-        a_run_that_was_interrupted_weeks_ago_scans_again,
-        content::corrupt_blocks_are_found_on_the_oldest_garage,
-        lost_blocks_come_back_on_the_oldest_garage,
-        lost_blocks_come_back_on_the_newest_garage,
-        missing::missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage,
-        purging_a_block_also_deletes_an_object_that_was_written_again,
-        long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it,
-        stopping::a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over,
-        stopping::a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones,
-        sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node,
-    ];
-    trials.extend(long.into_iter().map(|trial| trial.with_ignored_flag(true)));
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    print!("{}", times.lines("standalone"));
-    conclusion.exit_code()
+/// Acts as `garage-holdfast` if the command line names one of its standalone commands.
+pub fn command() -> Option<ExitCode> {
+    std::env::args().nth(1).filter(|word| Program::has_subcommand(word))?;
+    Some(match Program::parse() {
+        Program::Verify(args) => holdfast_alone::verify(&args, &Timings::short()),
+        Program::Replace(args) => holdfast_alone::replace(&args, &Timings::short()),
+        Program::Status(args) => holdfast_alone::status(&args),
+        Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
+        Program::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
+    })
 }
 
-fn trial<T: Future<Output = Result<(), Error>> + 'static>(
-    path: &str,
-    times: &Arc<Times>,
-    test: fn() -> T,
-) -> Trial {
-    let name = path.rsplit("::").next().unwrap_or_default().trim().to_owned();
-    let (times, called) = (times.clone(), name.clone());
-    Trial::test(name, move || {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-        runtime.block_on(times.of(&called, test())).map_err(|error| Failed::from(error.to_string()))
-    })
+/// Makes a test of an `async fn() -> Result<(), Error>`.
+macro_rules! test {
+    ($tier:ident, $function:path) => {{
+        let body: StandaloneBody =
+            Box::new(|| Box::pin(async { $function().await.map_err(|error| error.to_string().into()) }));
+        Test { name: stringify!($function).rsplit("::").next().unwrap().trim(), tier: Tier::$tier, body }
+    }};
+}
+
+pub fn suite() -> Suite {
+    Suite::standalone(vec![
+        test!(Ci, replacing::a_dead_node_is_replaced_with_one_command),
+        test!(Soak, replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled),
+        test!(Ci, access::one_address_is_enough_and_each_access_problem_names_its_cause),
+        test!(Ci, content::the_last_intact_copy_is_passed_on_before_its_node_is_wiped),
+        test!(Soak, content::corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible),
+        test!(Soak, content::a_block_that_is_corrupt_on_every_node_is_not_verified),
+        test!(Ci, lost_blocks_come_back_on_two_nodes),
+        test!(Ci, missing::a_block_that_no_node_has_is_listed_with_its_objects),
+        test!(Ci, lost_metadata::block_files_survive_a_change_of_the_database_engine),
+        test!(Soak, lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is),
+        test!(Soak, lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes),
+        test!(Ci, refused::bad_input_gets_one_clear_sentence_and_launches_nothing),
+        test!(Ci, renamed::renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning),
+        test!(Ci, a_node_may_stop_only_while_the_others_carry_the_cluster),
+        test!(Soak, stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks),
+        test!(Soak, stopping::a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled),
+        test!(Ci, stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed),
+        test!(
+            Soak,
+            stopping::a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled
+        ),
+        test!(Soak, calls::a_program_that_is_killed_at_every_call_goes_on_and_ends_proven),
+        test!(Soak, calls::a_replacement_that_is_killed_at_every_call_resumes),
+        test!(Soak, calls::a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage),
+        test!(Soak, replacing::each_case_is_handled_on_the_oldest_garage),
+        test!(Soak, replacing::one_of_four_nodes_is_replaced_with_a_scoped_token),
+        test!(
+            Soak,
+            replacing::nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past
+        ),
+        test!(Soak, replacing::with_two_copies_the_administrator_moves_the_role),
+        test!(
+            Soak,
+            growth::a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook
+        ),
+        test!(Soak, access::access_problems_name_their_cause_on_the_oldest_garage),
+        test!(Soak, a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true),
+        test!(Soak, three_programs_at_once_do_not_interfere),
+        test!(Soak, with_an_address_too_few_nothing_is_proven_and_the_node_is_named),
+        test!(Soak, lost_metadata::an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks),
+        test!(Soak, a_run_that_was_interrupted_weeks_ago_scans_again),
+        test!(Soak, content::corrupt_blocks_are_found_on_the_oldest_garage),
+        test!(Soak, lost_blocks_come_back_on_the_oldest_garage),
+        test!(Soak, lost_blocks_come_back_on_the_newest_garage),
+        test!(Soak, missing::missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage),
+        test!(Soak, purging_a_block_also_deletes_an_object_that_was_written_again),
+        test!(Soak, stopping::a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over),
+        test!(Soak, stopping::a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones),
+    ])
+}
+
+pub fn long_queue() -> Suite {
+    Suite::standalone(vec![test!(
+        Soak,
+        long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
+    )])
+}
+
+pub fn sizes() -> Suite {
+    Suite::standalone(vec![test!(Soak, sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node)])
 }
 
 /// Garage processes with some objects, and a place for evidence.
@@ -413,7 +406,7 @@ async fn restart_two_nodes_and_freeze_the_third(fixture: &mut Fixture) -> Result
     fixture.phase("state.json", "Settling").await?;
     let frozen = Pid::from_raw(fixture.garages.nodes[2].pid().ok_or("it does not run")?.cast_signed());
     kill(frozen, Signal::SIGSTOP)?;
-    sleep(Duration::from_secs(40)).await;
+    let_pass(Duration::from_secs(40)).await;
     let seen = evidence(&fixture.state("state.json"));
     assert_ne!(seen["redundancy"]["verification"]["phase"], "Verified", "{seen}");
     Ok(kill(frozen, Signal::SIGCONT)?)

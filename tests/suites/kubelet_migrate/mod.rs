@@ -2,34 +2,29 @@
 //! the diagnostic commands.
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod diagnose;
 mod previous;
-#[path = "../claims/steps.rs"]
-#[allow(dead_code, reason = "the suites for claims use the rest")]
-mod steps;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::steps::{Admin, Result, eventually};
 use diagnose::{
     a_block_that_no_member_has_is_listed_with_its_object, a_report_has_the_site_and_its_logs_and_no_secret,
     garage_runs_in_a_member_with_its_input_and_its_exit_code, logs_are_merged_and_followed_across_a_crash,
 };
 use holdfast_crds::requests::RequestKind;
-use holdfast_tests::bed::kubelets::{self, Kubelets};
+use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::site::Site;
-use holdfast_tests::suite::TestResult;
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
-use steps::{Admin, Result, eventually};
 use tokio::sync::Mutex;
 
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
@@ -49,21 +44,18 @@ struct Scenario {
     before: Vec<String>,
 }
 
-fn main() -> ExitCode {
-    kubelets::run_scenario(
-        "kubelet_migrate",
-        vec![
-            test!(a_site_is_migrated_under_load_by_the_printed_steps),
-            test!(a_migrated_member_is_refilled_and_the_others_keep_their_pods),
-            test!(the_way_back_leaves_no_condition_of_this_operator),
-            test!(a_second_migration_reviews_the_buckets_again),
-            test!(garage_runs_in_a_member_with_its_input_and_its_exit_code),
-            test!(logs_are_merged_and_followed_across_a_crash),
-            test!(a_block_that_no_member_has_is_listed_with_its_object),
-            test!(a_report_has_the_site_and_its_logs_and_no_secret),
-            test!(a_migrated_site_is_deleted_and_keeps_its_claims),
-        ],
-    )
+pub fn suite() -> Suite {
+    Suite::on_real_kubelets(vec![
+        test!(Ci, a_site_is_migrated_under_load_by_the_printed_steps),
+        test!(Ci, a_migrated_member_is_refilled_and_the_others_keep_their_pods),
+        test!(Ci, the_way_back_leaves_no_condition_of_this_operator),
+        test!(Ci, a_second_migration_reviews_the_buckets_again),
+        test!(Ci, garage_runs_in_a_member_with_its_input_and_its_exit_code),
+        test!(Ci, logs_are_merged_and_followed_across_a_crash),
+        test!(Ci, a_block_that_no_member_has_is_listed_with_its_object),
+        test!(Ci, a_report_has_the_site_and_its_logs_and_no_secret),
+        test!(Ci, a_migrated_site_is_deleted_and_keeps_its_claims),
+    ])
 }
 
 async fn scenario() -> Result<Scenario> {
@@ -320,7 +312,7 @@ async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResu
     })
     .await?;
     assert_eq!(site.admin_get(&member, &format!("GetBucketInfo?id={id}")).await?["quotas"], quotas);
-    site.wait_reason(&bed, "FullyReplicated", "NotVerified", steps::WITHIN).await?;
+    site.wait_reason(&bed, "FullyReplicated", "NotVerified", crate::steps::WITHIN).await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

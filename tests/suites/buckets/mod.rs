@@ -1,14 +1,12 @@
 //! Buckets, keys, grants and handles on a real site. Each test continues where the previous one ended.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod bench;
 mod faults;
 mod handles;
 mod quotas;
 mod recovery;
-mod support;
+pub mod support;
 
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use bench::many_buckets_and_keys_are_measured;
@@ -26,7 +24,7 @@ use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed};
 use holdfast_tests::proxy::AdminProxy;
 use holdfast_tests::site::{condition, yaml};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::{secrets, test};
 use kube::ResourceExt as _;
 use quotas::a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised;
@@ -38,36 +36,34 @@ use recovery::{
 use serde_json::json;
 use support::{BUCKET, GRANT, KEY, World, eventually, object, text, writer_of};
 
-fn main() -> ExitCode {
-    let is_benchmark = std::env::var_os(bench::SIZES).is_some();
-    let tests = if is_benchmark {
-        vec![test!(many_buckets_and_keys_are_measured)]
-    } else {
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(existing_manifests_become_ready_and_their_secrets_work_with_s3),
-            test!(a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised),
-            test!(a_settled_object_causes_no_write_and_foreign_labels_stay),
-            test!(drift_is_repaired_and_reported_and_removed_settings_are_cleared),
-            test!(no_namespace_reaches_the_buckets_keys_or_secrets_of_another),
-            test!(a_handle_manages_buckets_and_keys_over_http_and_https),
-            test!(inherited_objects_change_nothing_until_their_differences_are_accepted),
-            test!(buckets_and_keys_come_back_from_their_manifests_alone),
-            test!(a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
-            test!(an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved),
-            test!(an_empty_garage_is_not_covered_up),
-            test!(a_malformed_object_does_not_stop_the_others),
-            test!(failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
-            test!(lost_responses_and_crashes_leave_no_duplicate_and_no_orphan),
-            test!(a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off),
-            test!(a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials),
-            test!(no_secret_is_shown_and_every_bucket_permission_is_used),
-        ]
-    };
-    suite::run_scenario(
-        "buckets",
-        &bed::Options { real_times: is_benchmark, ..bed::Options::default() },
-        tests,
+            test!(Ci, existing_manifests_become_ready_and_their_secrets_work_with_s3),
+            test!(Ci, a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised),
+            test!(Ci, a_settled_object_causes_no_write_and_foreign_labels_stay),
+            test!(Ci, drift_is_repaired_and_reported_and_removed_settings_are_cleared),
+            test!(Ci, no_namespace_reaches_the_buckets_keys_or_secrets_of_another),
+            test!(Ci, a_handle_manages_buckets_and_keys_over_http_and_https),
+            test!(Ci, inherited_objects_change_nothing_until_their_differences_are_accepted),
+            test!(Ci, buckets_and_keys_come_back_from_their_manifests_alone),
+            test!(Ci, a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
+            test!(Ci, an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved),
+            test!(Ci, an_empty_garage_is_not_covered_up),
+            test!(Ci, a_malformed_object_does_not_stop_the_others),
+            test!(Ci, failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
+            test!(Ci, lost_responses_and_crashes_leave_no_duplicate_and_no_orphan),
+            test!(Ci, a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off),
+            test!(Ci, a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials),
+            test!(Ci, no_secret_is_shown_and_every_bucket_permission_is_used),
+        ],
     )
+}
+
+pub fn benchmark() -> Suite {
+    let options = bed::Options { real_times: true, ..bed::Options::default() };
+    Suite::sequence(options, vec![test!(Bench, many_buckets_and_keys_are_measured)])
 }
 
 const BUCKETS: [&str; 3] = ["plain", "site", "cache"];

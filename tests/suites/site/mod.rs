@@ -1,21 +1,21 @@
 //! The operator creates real Garage sites, observes them, and changes nothing else. It is installed from its chart and driven by
 //! `kubectl apply`, with network and disk faults.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use examples::the_examples_are_accepted_and_the_first_one_comes_up;
+use holdfast_reconciler::proof::Timings;
 use holdfast_tests::bed::{self, Bed, Component, assets};
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::site::{Member, POLL_INTERVAL, Pool, Site, condition, garage_image};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
-use holdfast_tests::times::sleep;
+use holdfast_tests::times::{let_pass, sleep};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use template::an_edit_that_would_harm_the_members_never_reaches_them;
@@ -28,31 +28,30 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// Two reconciles of an idle cluster, with a margin for a busy machine.
 const TWO_RECONCILES: Duration = Duration::from_secs(150);
 
-fn main() -> ExitCode {
-    suite::run(
-        "site",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
         vec![
             // Runs first, because applying these CRDs over the chart's would remove the conversion webhook.
-            test!(the_crds_are_accepted_without_a_warning),
-            test!(the_chart_installs_and_two_replicas_serve),
-            test!(the_schema_refuses_bad_values),
-            test!(a_site_comes_up_although_the_reconciler_is_killed_all_the_time),
-            test!(kubectl_shows_the_site_in_columns),
+            test!(Ci, the_crds_are_accepted_without_a_warning),
+            test!(Ci, the_chart_installs_and_two_replicas_serve),
+            test!(Ci, the_schema_refuses_bad_values),
+            test!(Ci, a_site_comes_up_although_the_reconciler_is_killed_all_the_time),
+            test!(Ci, kubectl_shows_the_site_in_columns),
             // Runs before Garage has anything to repair. Its retries come up to an hour later, so the site would not be idle.
-            test!(an_idle_site_is_not_written),
-            test!(a_site_of_the_oldest_garage_comes_up),
-            test!(a_pod_with_another_address_is_reconnected),
-            test!(a_frozen_garage_hides_only_its_own_node),
-            test!(a_node_with_its_link_down_shows_as_down_and_recovers),
-            test!(a_disk_that_is_not_mounted_never_starts_garage_and_is_named),
-            test!(a_wiped_metadata_directory_never_enters_the_layout),
-            test!(an_outage_of_the_api_server_changes_nothing),
-            test!(bad_input_has_one_clear_condition_and_changes_nothing),
-            test!(a_changed_admin_token_is_named_and_nothing_is_lost),
-            test!(the_examples_are_accepted_and_the_first_one_comes_up),
+            test!(Soak, an_idle_site_is_not_written),
+            test!(Ci, a_site_of_the_oldest_garage_comes_up),
+            test!(Soak, a_pod_with_another_address_is_reconnected),
+            test!(Soak, a_frozen_garage_hides_only_its_own_node),
+            test!(Soak, a_node_with_its_link_down_shows_as_down_and_recovers),
+            test!(Ci, a_disk_that_is_not_mounted_never_starts_garage_and_is_named),
+            test!(Ci, a_wiped_metadata_directory_never_enters_the_layout),
+            test!(Soak, an_outage_of_the_api_server_changes_nothing),
+            test!(Ci, bad_input_has_one_clear_condition_and_changes_nothing),
+            test!(Soak, a_changed_admin_token_is_named_and_nothing_is_lost),
+            test!(Ci, the_examples_are_accepted_and_the_first_one_comes_up),
             // Last: it edits the spec.
-            test!(an_edit_that_would_harm_the_members_never_reaches_them),
+            test!(Ci, an_edit_that_would_harm_the_members_never_reaches_them),
         ],
     )
 }
@@ -334,7 +333,7 @@ async fn a_wiped_metadata_directory_never_enters_the_layout(bed: Arc<Bed>) -> Te
     let message = reported["message"].as_str().unwrap_or_default();
     assert!(message.contains("kn-3"), "{message}");
     // The result must stay the same over several more reconciles.
-    sleep(Duration::from_secs(30)).await;
+    bed.wait_until_idle(&site, TWO_RECONCILES).await?;
     assert_eq!(site.role_ids(&before[0]).await?, roles);
     let layout = site.admin_get(&before[0], "GetClusterLayout").await?;
     assert!(!layout["stagedRoleChanges"].to_string().contains(&new), "{layout}");
@@ -351,7 +350,8 @@ async fn an_outage_of_the_api_server_changes_nothing(bed: Arc<Bed>) -> TestResul
     let site = site();
     let members = three(&bed, &site).await?;
     bed.control_plane.kill(Component::ApiServer).await?;
-    sleep(Duration::from_secs(20)).await;
+    // Longer than the Lease lasts.
+    let_pass(Duration::from_secs(20)).await;
     bed.control_plane.start_component(Component::ApiServer).await?;
     bed.control_plane.wait_ready().await?;
     // The leader has lost its Lease and ended. Earlier tests have killed it often, so its restart may take minutes.
@@ -420,8 +420,16 @@ async fn an_idle_site_is_not_written(bed: Arc<Bed>) -> TestResult {
         if empty.count() == 3 { Ok(()) } else { Err(json!(nodes).to_string()) }
     })
     .await?;
-    // Wait for one more reconcile, which writes the final value. There is one per minute.
-    sleep(MINUTE + MINUTE / 2).await;
+    // The Pods get their labels only after they have run for a while.
+    site.wait_condition(&bed, "DisruptionAllowed", "True", 2 * TWO_RECONCILES).await?;
+    crate::steps::eventually("every member serves clients", async || {
+        let serving = site.serving_members(&bed).await?;
+        if serving.len() == 3 { Ok(()) } else { Err(format!("{serving:?}").into()) }
+    })
+    .await?;
+    // The final values are written by the first reconcile after the pause between two updates of the progress.
+    let_pass(Duration::from_secs(Timings::short().progress_step.unsigned_abs() + 1)).await;
+    bed.wait_until_idle(&site, TWO_RECONCILES).await?;
     // `make soak` observes for longer than Garage's table sync interval.
     stays_idle(&bed, &site, TWO_RECONCILES).await?;
     Ok(())

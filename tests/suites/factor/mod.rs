@@ -1,21 +1,16 @@
 //! Raising the replication factor on real Garage: under clients, with a killed operator, rolled back, pruned, and with a dead member.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../claims/steps.rs"]
-#[allow(dead_code, reason = "other suites use the rest")]
-mod steps;
 mod watch;
 
-use std::process::ExitCode;
 use std::sync::Arc;
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::site::condition;
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
-use steps::{Admin, Result, WITHIN, eventually};
 use watch::{CONDITION, Shape, Watched, phase};
 
 const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
@@ -24,18 +19,17 @@ const ONE_OF_THREE: Shape = Shape { is_pool: false, members: 1, nodes: 3, factor
 /// The phases that last long enough to be seen on any machine.
 const PHASES: [&str; 5] = ["Proving", "Restarting", "Syncing", "Opening", "Verifying"];
 
-fn main() -> ExitCode {
-    suite::run(
-        "factor",
-        &bed::Options { long_tests: true, ..bed::Options::default() },
+pub fn suite() -> Suite {
+    Suite::sequence(
+        bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
-            test!(one_member_becomes_three_from_git_while_the_operator_is_killed_in_each_phase),
-            test!(bad_requests_are_refused_and_a_change_is_rolled_back_after_the_members_stopped),
-            test!(factor_two_becomes_three_on_four_members),
-            test!(a_pool_stays_closed_until_its_blocks_have_moved),
-            test!(a_site_that_is_pruned_during_the_change_finishes_it),
-            test!(a_member_that_dies_during_the_sync_is_replaced),
-            test!(a_database_that_is_lost_during_the_sync_is_noticed_and_restored),
+            test!(Ci, one_member_becomes_three_from_git_while_the_operator_is_killed_in_each_phase),
+            test!(Soak, bad_requests_are_refused_and_a_change_is_rolled_back_after_the_members_stopped),
+            test!(Soak, factor_two_becomes_three_on_four_members),
+            test!(Soak, a_pool_stays_closed_until_its_blocks_have_moved),
+            test!(Soak, a_site_that_is_pruned_during_the_change_finishes_it),
+            test!(Soak, a_member_that_dies_during_the_sync_is_replaced),
+            test!(Soak, a_database_that_is_lost_during_the_sync_is_noticed_and_restored),
         ],
     )
 }

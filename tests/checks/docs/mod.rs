@@ -1,11 +1,10 @@
 //! Checks that every relative link and anchor resolves, in the sources and in the built book, and that every page is in the table
 //! of contents.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod argo;
 mod procedures;
 mod reasons;
-mod rules;
+pub mod rules;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -95,6 +94,25 @@ fn every_page_is_in_the_table_of_contents_once() {
     }
 }
 
+/// Anyone could register these names, and would then choose what users install.
+#[test]
+fn nothing_sends_a_user_to_an_address_that_the_project_does_not_control() {
+    let mut files = rules::Files::new();
+    rules::read(&root(), "", &mut files);
+    let naming = |host: &str| -> Vec<&str> {
+        let address = format!("{host}/garage-holdfast");
+        files.iter().filter(|(_, text)| text.contains(&address)).map(|(path, _)| path.as_str()).collect()
+    };
+    assert_eq!(naming("github.com"), [""; 0]);
+    // The chart's default image, and the name under which `make image` can be loaded onto a Node to match it.
+    let described = ["README.md", "templates/NOTES.txt", "values.yaml"]
+        .map(|file| format!("charts/garage-holdfast/{file}"));
+    assert_eq!(naming("ghcr.io"), [&described[0], &described[1], &described[2], "image/archive.sh"]);
+    for file in described {
+        assert!(files[&file].contains("not control"), "{file} does not warn of the default image");
+    }
+}
+
 /// Every row of a table has as many cells as its header.
 #[test]
 fn every_row_of_a_table_has_the_cells_of_its_head() {
@@ -119,6 +137,7 @@ fn attributes<'p>(page: &'p str, name: &str) -> Vec<&'p str> {
 }
 
 #[test]
+#[ignore = "ci: it needs mdBook"]
 fn the_book_builds_without_a_warning_and_its_links_lead_somewhere() {
     let Some(mdbook) = built(assets::mdbook()).unwrap() else { return };
     let folder = tempfile::tempdir().unwrap();
@@ -168,7 +187,7 @@ fn the_makefile_the_workflow_and_the_guide_list_the_same_parts_of_the_soak() {
     let words = |text: String| -> Vec<String> {
         text.split_whitespace().filter(|word| !["-", "\\"].contains(word)).map(str::to_owned).collect()
     };
-    let parts = words(between(&makefile, "SOAK_PARTS :=", "SUITES :="));
+    let parts = words(between(&makefile, "SOAK_PARTS :=", "TESTS :="));
     assert_eq!(words(between(&workflow, "part:", "runs-on:")), parts);
     let table = between(&read("CONTRIBUTING.md"), "| `PART` | Runs |", "\n\n");
     assert_eq!(table.lines().filter_map(|row| row.split('`').nth(1)).collect::<Vec<_>>(), parts);

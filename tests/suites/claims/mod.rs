@@ -1,22 +1,18 @@
 //! Members on claims on the simulated kubelet: what an administrator does to them, also by mistake.
 //!
 //! The tests of the default group continue where the one before ended. The last one has a site of its own.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod steps;
-
-use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, CLASS, FIRST};
 use holdfast_tests::load::Load;
 use holdfast_tests::site::{Member, Pool, Site, condition, yaml};
-use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::json;
-use steps::{Admin, Result, WITHIN, eventually};
 
 /// An image of the simulated kubelet that has a shell.
 const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
@@ -25,16 +21,15 @@ const OBJECTS: usize = 20;
 /// What was written to the default group before anything happened.
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
-fn main() -> ExitCode {
-    suite::run_scenario(
-        "claims",
-        &bed::Options::default(),
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options::default(),
         vec![
-            test!(the_example_comes_up_and_its_members_find_each_other_after_a_restart_of_all),
-            test!(a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_policy),
-            test!(claims_that_were_replaced_by_hand_lead_to_a_replacement_of_the_identity),
-            test!(claims_are_expanded_and_the_group_grows_but_does_not_lose_members),
-            test!(an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted),
+            test!(Soak, the_example_comes_up_and_its_members_find_each_other_after_a_restart_of_all),
+            test!(Soak, a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_policy),
+            test!(Soak, claims_that_were_replaced_by_hand_lead_to_a_replacement_of_the_identity),
+            test!(Soak, claims_are_expanded_and_the_group_grows_but_does_not_lose_members),
+            test!(Soak, an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted),
         ],
     )
 }

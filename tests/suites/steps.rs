@@ -53,7 +53,6 @@ impl Admin {
     }
 
     /// Starts the same, and does not wait for it.
-    #[allow(dead_code, reason = "not every suite uses it")]
     pub fn start(&self, words: &str) -> Result<Running> {
         let mut args: Vec<&str> = words.split(' ').collect();
         args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);

@@ -1,0 +1,131 @@
+//! The cluster suites, in one program. It runs one suite, because each needs namespaces of its own.
+//!
+//! `HOLDFAST_SUITE` names the suite, and `HOLDFAST_TIER` limits it to one tier. The arguments are those of any Rust test. Without
+//! a suite it runs nothing, so a plain `cargo test` starts no cluster. `--table` prints the suite, tier and name of every test.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod access;
+mod admission;
+mod agent;
+mod bed;
+mod buckets;
+mod cert_manager;
+mod claims;
+mod clients;
+mod content;
+mod disk_failures;
+mod factor;
+mod federation;
+mod flux;
+mod kubelet;
+mod kubelet_claims;
+mod kubelet_migrate;
+#[cfg(feature = "simulation")]
+mod model;
+mod operate;
+mod ordinary;
+mod proof;
+mod protection;
+mod rebuild;
+mod recovery;
+mod refill;
+mod removal;
+mod replace_disk;
+mod rolling_rebuild;
+mod rollouts;
+mod service;
+mod service_faults;
+mod site;
+mod smoke;
+mod snapshots;
+mod soak;
+mod standalone;
+mod steps;
+mod traffic;
+mod unverified_hold;
+mod writes;
+
+use std::process::ExitCode;
+
+use clap::ValueEnum as _;
+use holdfast_tests::suite::{Suite, Tier};
+
+/// `make ci` starts them in this order. The longest come first, so that none runs alone at the end.
+fn suites() -> Vec<(&'static str, Suite)> {
+    vec![
+        ("smoke", smoke::suite()),
+        ("kubelet_claims", kubelet_claims::suite()),
+        ("admission", admission::suite()),
+        ("kubelet_migrate", kubelet_migrate::suite()),
+        ("federation", federation::suite()),
+        ("standalone", standalone::suite()),
+        ("operate", operate::suite()),
+        ("service_faults", service_faults::suite()),
+        ("rollouts", rollouts::suite()),
+        ("ordinary", ordinary::suite()),
+        ("service", service::suite()),
+        ("buckets", buckets::suite()),
+        ("replace_disk", replace_disk::suite()),
+        ("factor", factor::suite()),
+        ("rebuild", rebuild::suite()),
+        ("rolling_rebuild", rolling_rebuild::suite()),
+        ("content", content::suite()),
+        ("protection", protection::suite()),
+        ("removal", removal::suite()),
+        ("access", access::suite()),
+        ("traffic", traffic::suite()),
+        ("refill", refill::suite()),
+        ("site", site::suite()),
+        ("flux", flux::suite()),
+        ("writes", writes::suite()),
+        ("kubelet", kubelet::suite()),
+        ("agent", agent::suite()),
+        ("bed", bed::suite()),
+        ("cert_manager", cert_manager::suite()),
+        ("claims", claims::suite()),
+        ("clients", clients::suite()),
+        ("disk_failures", disk_failures::suite()),
+        ("proof", proof::suite()),
+        ("recovery", recovery::suite()),
+        ("snapshots", snapshots::suite()),
+        ("soak", soak::suite()),
+        ("unverified_hold", unverified_hold::suite()),
+        ("buckets_benchmark", buckets::benchmark()),
+        ("production_waits", proof::with_production_waits()),
+        ("standalone_long_queue", standalone::long_queue()),
+        ("standalone_sizes", standalone::sizes()),
+        #[cfg(feature = "simulation")]
+        ("model", model::suite()),
+    ]
+}
+
+fn main() -> ExitCode {
+    if let Some(code) = standalone::command() {
+        return code;
+    }
+    if std::env::args().nth(1).as_deref() == Some("--table") {
+        for (name, suite) in suites() {
+            for (tier, test) in suite.tests() {
+                println!("{name} {} {test}", tier.to_possible_value().unwrap().get_name());
+            }
+        }
+        return ExitCode::SUCCESS;
+    }
+    let set = |variable| std::env::var(variable).ok().filter(|value| !value.is_empty());
+    let Some(name) = set("HOLDFAST_SUITE") else {
+        eprintln!("The cluster suites run only on request: see `make test` and `make suite`.");
+        return ExitCode::SUCCESS;
+    };
+    let Some((_, suite)) = suites().into_iter().find(|(known, _)| *known == name) else {
+        let known: Vec<&str> = suites().iter().map(|(name, _)| *name).collect();
+        eprintln!("There is no suite {name:?}. Choose one of: {}.", known.join(", "));
+        return ExitCode::FAILURE;
+    };
+    match set("HOLDFAST_TIER").map(|tier| Tier::from_str(&tier, true)).transpose() {
+        Ok(tier) => suite.run(&name, tier),
+        Err(error) => {
+            eprintln!("{error}. The tiers are quick, ci, soak and bench.");
+            ExitCode::FAILURE
+        }
+    }
+}
