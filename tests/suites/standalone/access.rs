@@ -126,12 +126,9 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     let closed = ["does not show its metrics page", "no metrics token was given"];
     status_shows(|| with("status", TOKEN, &[]), &closed).await?;
     status_shows(|| with("status", &read_only, &[]), &["add the scope Metrics"]).await?;
-    expect_output(
-        with("verify", TOKEN, &["--metrics-token-file", "/no/such/file"]),
-        3,
-        &["/no/such/file", "no repair"],
-    )
-    .await?;
+    let without_a_file = || with("verify", TOKEN, &["--metrics-token-file", "/no/such/file"]);
+    eventually(async || expect_output(without_a_file(), 3, &["/no/such/file", "no repair"]).await.map(drop))
+        .await?;
     // The admin token is tried after a wrong metrics token.
     let with_old_token = || {
         let mut command = with("status", &full, &[]);
@@ -148,7 +145,8 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
         "admin-token create",
     ];
     status_shows(|| with("status", TOKEN, &[]), &own).await?;
-    expect_output(with("verify", TOKEN, &[]), 6, &own).await?;
+    // Until its peers have dialed the restarted node again, the command reports it as down.
+    eventually(async || expect_output(with("verify", TOKEN, &[]), 6, &own).await.map(drop)).await?;
     for n in 0..2 {
         let workers =
             fixture.garages.client(n).list_workers(holdfast_reconciler::garage::Nodes::Itself).await?;
