@@ -125,8 +125,8 @@ begin() { local d="$root/.building-$1-$$"; rm -rf "$d"; mkdir -p "$d"; echo "$d"
 # whole NAME DIR: the only place where an asset gets its name
 whole() { rm -rf "${root:?}/$1"; touch "$2/.whole"; mv "$2" "$root/$1"; say "$1 is ready"; }
 
-# A heartbeat for a build that prints nothing for minutes.
-tick() { local name=$1 start; start=$(date +%s); while sleep 30; do say "$name: $((($(date +%s) - start) / 60)) min; about $(remaining) min in all were left at its start"; done; }
+# A heartbeat for a build that prints nothing for minutes. Its last `sleep` outlives it, and must not keep a reader of the output waiting.
+tick() { local name=$1 start; start=$(date +%s); while sleep 30 >/dev/null 2>&1; do say "$name: $((($(date +%s) - start) / 60)) min; about $(remaining) min in all were left at its start"; done; }
 run_ticking() { # run_ticking NAME COMMAND...
   local name=$1 log rc=0; shift
   log="$root/$name.log"

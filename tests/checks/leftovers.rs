@@ -23,7 +23,8 @@ impl Started {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        // The pipe stays open, because the program prints more after this line.
+        let output = BufReader::new(child.stdout.as_mut().unwrap()).lines();
         let up = output.map_while(Result::ok).any(|line| line.contains("runs until Ctrl-C"));
         assert!(up, "the bed did not come up (without its binaries: make assets)");
         let processes = descendants(child.id());
