@@ -158,7 +158,7 @@ soak-memory:
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(TESTS) --test memory
 
 soak-rollouts:
-	tests/suite.sh rollouts
+	tests/suite.sh rollouts pool_rollouts
 
 soak-disks:
 	tests/suite.sh unverified_hold disk_failures

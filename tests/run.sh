@@ -68,13 +68,18 @@ one_suite_after_the_other() {
 
 # The examples in the documentation, and the tests that are marked with `#[ignore = "ci: ..."]`.
 slow_tests() {
-  local names ran
+  local names ran ended
   cargo test --quiet --locked --workspace --doc || return
   mapfile -t names < <(grep -rhE -A3 --include='*.rs' --exclude-dir=target '^\s*#\[ignore = "ci: ' . |
     awk '/#\[ignore/ { wanted = 1 } wanted && match($0, /fn [a-z0-9_]+/) { print substr($0, RSTART + 3, RLENGTH - 3); wanted = 0 }')
   [ "${#names[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
-  "${tests[@]}" -- --ignored "${names[@]}" 2>&1 | tee "$logs/slow" | grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'
-  [ "${PIPESTATUS[0]}" = 0 ] || return
+  # The models and the checks each use about one core. The pipe carries nothing: it runs both at once, and Ctrl-C still reaches both.
+  local cargo=(cargo test --locked --workspace --no-fail-fast)
+  "${cargo[@]}" --lib --bins -- --ignored "${names[@]}" >"$logs/models" 2>&1 |
+    "${cargo[@]}" --test '*' -- --ignored "${names[@]}" >"$logs/checks" 2>&1
+  ended=$?
+  cat "$logs/models" "$logs/checks" | tee "$logs/slow" | grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'
+  [ "$ended" = 0 ] || return "$ended"
   for ran in "${names[@]}"; do grep -qE "^test (.*::)?$ran(::.*)? \.\.\. ok" "$logs/slow" || { echo "$ran did not run."; return 1; }; done
 }
 

@@ -24,7 +24,7 @@ pub fn suite() -> Suite {
         bed::Options::default(),
         vec![
             test!(Ci, a_hold_survives_flux_whoever_set_it_and_is_released_manually),
-            test!(Ci, a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes),
+            test!(Soak, a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes),
         ],
     )
 }

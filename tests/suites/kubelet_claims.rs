@@ -45,7 +45,7 @@ pub fn suite() -> Suite {
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
         test!(Ci, the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
         test!(Ci, the_new_volumes_are_refilled_and_no_request_has_failed),
-        test!(Ci, one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
+        test!(Soak, one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
         test!(Ci, a_dead_node_is_replaced_with_only_status_as_a_guide),
         test!(Soak, a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
         test!(Soak, a_member_whose_node_was_drained_is_held_without_a_reboot),
@@ -250,6 +250,9 @@ async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_tha
 async fn a_dead_node_is_replaced_with_only_status_as_a_guide(bed: Arc<Bed>) -> TestResult {
     let mut scenario = scenario().await?;
     scenario.load.run(PACE);
+    // The test before this one, which moves a member from kn-4 back to kn-2, runs only in the soak.
+    let is_back = scenario.admin.site.claim_member(&bed, &scenario.moved).await?.node == "kn-2";
+    let spare = if is_back { "kn-4" } else { "kn-2" };
     scenario.moved = scenario.admin.member_on("kn-3").await?;
     scenario.nodes.power_off("kn-3").await?;
     scenario.nodes.wait_ready("kn-3", false, WITHIN).await?;
@@ -265,10 +268,10 @@ async fn a_dead_node_is_replaced_with_only_status_as_a_guide(bed: Arc<Bed>) -> T
         run.enter(answer).await?;
     }
     run.prints("create PersistentVolumes on the new disks").await?;
-    bed.apply(&claims::manifest("kn-4", SECOND)?).await?;
+    bed.apply(&claims::manifest(spare, SECOND)?).await?;
     let output = run.ends(0).await?.replace('\r', "");
     assert!(!output.contains("error:") && output.contains("kubectl taint nodes kn-3"), "{output}");
-    assert_eq!(scenario.blocks_of_first_objects("kn-4", SECOND).await?, FIRST_OBJECTS);
+    assert_eq!(scenario.blocks_of_first_objects(spare, SECOND).await?, FIRST_OBJECTS);
     assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
 
     let report = scenario.load.stop().await;

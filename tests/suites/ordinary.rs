@@ -20,7 +20,7 @@ pub fn suite() -> Suite {
     Suite::sequence(
         options,
         vec![
-            test!(Ci, fixed_plans_of_ordinary_actions_break_no_invariant),
+            test!(Soak, fixed_plans_of_ordinary_actions_break_no_invariant),
             test!(Soak, a_pool_that_is_applied_again_while_its_old_pods_terminate_starts),
         ],
     )

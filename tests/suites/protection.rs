@@ -18,11 +18,11 @@ pub fn suite() -> Suite {
         bed::Options::default(),
         vec![
             test!(Ci, a_suspended_site_allows_no_eviction),
-            test!(Ci, no_node_may_go_down_while_a_secret_of_the_members_is_missing),
-            test!(Ci, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
+            test!(Soak, no_node_may_go_down_while_a_secret_of_the_members_is_missing),
+            test!(Soak, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
             test!(Ci, a_drain_does_not_evict_a_member_whose_claim_was_deleted),
             test!(Ci, members_that_share_a_node_are_evicted_one_at_a_time),
-            test!(Ci, an_existing_claim_in_the_default_group_leaves_the_site_ready),
+            test!(Soak, an_existing_claim_in_the_default_group_leaves_the_site_ready),
             test!(Ci, claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
         ],
     )

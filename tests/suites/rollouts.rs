@@ -15,6 +15,7 @@ use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
+use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -33,11 +34,21 @@ const NOTICED: Duration = Duration::from_secs(150);
 const OLD_TOKEN: &str = "OldTokenAccepted";
 
 pub fn suite() -> Suite {
-    Suite::sequence(
+    Suite::parallel(
         bed::Options::default(),
+        2,
         vec![
             test!(Ci, members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
             test!(Ci, a_requested_restart_takes_each_member_once_whatever_git_restores),
+        ],
+    )
+}
+
+/// These tests share one site.
+pub fn on_a_pool() -> Suite {
+    Suite::sequence(
+        bed::Options::default(),
+        vec![
             test!(Soak, a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
             test!(Soak, an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
             test!(Soak, a_machine_that_reboots_during_a_rollout_is_waited_for),
@@ -222,21 +233,34 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
     Ok(())
 }
 
-/// A new admin token starts the rollout, and a new Garage version joins it after the first member. The test has a site of its own.
+/// Brings up a site on claims, on Nodes that no other site uses.
+async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str) -> Result<Site, Error> {
+    static PREPARING: Mutex<()> = Mutex::const_new(());
+    assets::garage(version)?;
+    let site = Site {
+        namespace: namespace.to_owned(),
+        claim_nodes: (1..=3).map(|number| format!("{namespace}-{number}")).collect(),
+        spec: json!({"network": {"rpcTimeout": "10s"}, "storage": {"nodeSelector": {"site": namespace}}}),
+        ..Site::on_claims(version)
+    };
+    // The sites share the operator and a StorageClass.
+    let alone = PREPARING.lock().await;
+    bed.ensure_operator().await?;
+    site.prepare(bed).await?;
+    drop(alone);
+    for node in &site.claim_nodes {
+        bed.kubectl(&["label", "node", node, &format!("site={namespace}")]).await?;
+    }
+    bed.apply(&site.manifest()?).await?;
+    site.wait_up_within(bed, CAUGHT_UP).await?;
+    Ok(site)
+}
+
+/// A new admin token starts the rollout, and a new Garage version joins it after the first member.
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = Site {
-        namespace: "on-claims".to_owned(),
-        claim_nodes: ["kn-11", "kn-12", "kn-13"].map(str::to_owned).to_vec(),
-        spec: json!({"network": {"rpcTimeout": "10s"}}),
-        ..Site::on_claims(assets::OLDEST_GARAGE)
-    };
-    assets::garage(assets::OLDEST_GARAGE)?;
-    bed.ensure_operator().await?;
-    site.prepare(&bed).await?;
-    bed.apply(&site.manifest()?).await?;
-    site.wait_up_within(&bed, CAUGHT_UP).await?;
+    let site = on_own_nodes(&bed, "on-claims", assets::OLDEST_GARAGE).await?;
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
 
@@ -269,12 +293,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
 /// Git has the request of an earlier restart, and its tool restores that value in the middle of this one.
 async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: Arc<Bed>) -> TestResult {
     const REQUEST: &str = "garage.rajsingh.info/restart-at";
-    let site = Site {
-        namespace: "restarted".to_owned(),
-        claim_nodes: ["kn-21", "kn-22", "kn-23"].map(str::to_owned).to_vec(),
-        spec: json!({"network": {"rpcTimeout": "10s"}}),
-        ..Site::on_claims(assets::GARAGE)
-    };
+    let site = on_own_nodes(&bed, "restarted", assets::GARAGE).await?;
     let mut in_git = site.garage_cluster();
     in_git["metadata"]["annotations"] = json!({REQUEST: "2020-01-01T00:00:00Z"});
     let in_git = in_git.to_string();
@@ -286,11 +305,6 @@ async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: A
         assert_eq!(output.code, Some(code), "{words}: {output:?}");
         Ok::<_, Error>(output.out + &output.err)
     };
-    assets::garage(assets::GARAGE)?;
-    bed.ensure_operator().await?;
-    site.prepare(&bed).await?;
-    bed.apply(&site.manifest()?).await?;
-    site.wait_up_within(&bed, CAUGHT_UP).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     let before = pods(&bed, &site).await?;
     bed.kubectl_with(&apply, Some(&in_git)).await?;

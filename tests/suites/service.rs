@@ -31,10 +31,10 @@ pub fn suite() -> Suite {
             test!(Soak, a_completed_replacement_applied_again_does_nothing),
             test!(Ci, blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true),
             test!(Soak, a_restarted_member_voids_what_was_proven_and_starts_nothing),
-            test!(Ci, a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
+            test!(Soak, a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
             test!(Soak, a_hold_waits_while_two_others_cannot_reach_each_other),
             test!(Soak, a_label_that_returns_during_a_hold_is_removed_again_and_counted),
-            test!(Ci, a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
+            test!(Soak, a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
             test!(Ci, no_secret_is_in_anything_that_the_bed_produced),
         ],
     )

@@ -25,7 +25,7 @@ pub fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![
-            test!(Ci, a_member_is_not_taken_out_of_service_while_another_misses_writes),
+            test!(Soak, a_member_is_not_taken_out_of_service_while_another_misses_writes),
             test!(Soak, a_disk_is_not_safe_any_more_when_another_member_lacks_a_block),
         ],
     )

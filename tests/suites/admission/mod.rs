@@ -52,7 +52,7 @@ pub fn suite() -> Suite {
             test!(Ci, an_unknown_version_and_a_damaged_carrier_fail_by_name),
             test!(Ci, conversion_answers_while_the_api_server_is_down),
             test!(Ci, the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone),
-            test!(Ci, an_idle_leader_does_not_read_the_bundles),
+            test!(Soak, an_idle_leader_does_not_read_the_bundles),
             test!(Ci, a_stale_bundle_in_one_of_the_two_places_is_repaired),
             test!(Ci, certificates_rotate_under_load_without_a_failed_request),
             test!(Ci, a_killed_replica_is_replaced_and_no_certificate_is_refused),

@@ -50,7 +50,7 @@ pub fn suite() -> Suite {
             test!(Ci, buckets_and_keys_come_back_from_their_manifests_alone),
             test!(Ci, a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
             test!(Ci, an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved),
-            test!(Ci, an_empty_garage_is_not_covered_up),
+            test!(Soak, an_empty_garage_is_not_covered_up),
             test!(Ci, a_malformed_object_does_not_stop_the_others),
             test!(Ci, failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
             test!(Ci, lost_responses_and_crashes_leave_no_duplicate_and_no_orphan),

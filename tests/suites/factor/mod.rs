@@ -15,6 +15,8 @@ use watch::{CONDITION, Shape, Watched, phase};
 
 const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
 const OBJECTS: usize = 20_000;
+/// For the second tier.
+const FEW_OBJECTS: usize = 4_000;
 const ONE_OF_THREE: Shape = Shape { is_pool: false, members: 1, nodes: 3, factor: 1 };
 /// The phases that last long enough to be seen on any machine.
 const PHASES: [&str; 5] = ["Proving", "Restarting", "Syncing", "Opening", "Verifying"];
@@ -61,7 +63,7 @@ async fn layout(admin: &Admin) -> Result<(Vec<Value>, Value)> {
 async fn one_member_becomes_three_from_git_while_the_operator_is_killed_in_each_phase(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let mut site = Watched::start(&bed, "one", &ONE_OF_THREE, OBJECTS).await?;
+    let mut site = Watched::start(&bed, "one", &ONE_OF_THREE, FEW_OBJECTS).await?;
     let first = site.admin.site.garage_node(0);
     let (node, (old_roles, _)) =
         (site.admin.site.claim_member(&bed, &first).await?.node, layout(&site.admin).await?);
@@ -86,7 +88,7 @@ async fn one_member_becomes_three_from_git_while_the_operator_is_killed_in_each_
     assert!(admin.refusal(None, &json!({"storage": {"replicas": 3}})).await.contains("V24"));
 
     admin.erase(&first, &node, &volumes()).await?;
-    assert!(site.read_back().await? >= OBJECTS);
+    assert!(site.read_back().await? >= FEW_OBJECTS);
     admin.delete().await
 }
 

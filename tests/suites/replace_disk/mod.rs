@@ -30,7 +30,7 @@ pub fn suite() -> Suite {
             test!(Soak, a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails),
             test!(Soak, a_cancelled_replacement_gives_the_member_its_old_volume_back),
             test!(Soak, status_tells_how_to_finish_a_replacement_whose_site_was_pruned),
-            test!(Ci, a_dead_disk_of_a_pool_is_swapped_while_the_command_waits),
+            test!(Soak, a_dead_disk_of_a_pool_is_swapped_while_the_command_waits),
             test!(Soak, a_pool_member_whose_node_is_gone_moves_to_another),
         ],
     )

@@ -79,12 +79,12 @@ pub fn suite() -> Suite {
         test!(Ci, replacing::a_dead_node_is_replaced_with_one_command),
         test!(Soak, replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled),
         test!(Ci, access::one_address_is_enough_and_each_access_problem_names_its_cause),
-        test!(Ci, content::the_last_intact_copy_is_passed_on_before_its_node_is_wiped),
+        test!(Soak, content::the_last_intact_copy_is_passed_on_before_its_node_is_wiped),
         test!(Soak, content::corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible),
         test!(Soak, content::a_block_that_is_corrupt_on_every_node_is_not_verified),
         test!(Ci, lost_blocks_come_back_on_two_nodes),
         test!(Ci, missing::a_block_that_no_node_has_is_listed_with_its_objects),
-        test!(Ci, lost_metadata::block_files_survive_a_change_of_the_database_engine),
+        test!(Soak, lost_metadata::block_files_survive_a_change_of_the_database_engine),
         test!(Soak, lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is),
         test!(Soak, lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes),
         test!(Ci, refused::bad_input_gets_one_clear_sentence_and_launches_nothing),
@@ -92,7 +92,7 @@ pub fn suite() -> Suite {
         test!(Ci, a_node_may_stop_only_while_the_others_carry_the_cluster),
         test!(Soak, stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks),
         test!(Soak, stopping::a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled),
-        test!(Ci, stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed),
+        test!(Soak, stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed),
         test!(
             Soak,
             stopping::a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled
