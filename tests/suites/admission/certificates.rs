@@ -316,7 +316,7 @@ async fn paced<F: Future<Output = ()> + Send + 'static>(
 
 async fn by_api_server(bed: Arc<Bed>, tally: Arc<Tally>, stop: CancellationToken) {
     let number = AtomicU64::new(0);
-    paced(Duration::from_millis(20), 40, &stop, || {
+    paced(Duration::from_millis(50), 40, &stop, || {
         let (client, tally) = (bed.client.clone(), tally.clone());
         let number = number.fetch_add(1, Ordering::Relaxed);
         async move {

@@ -118,14 +118,15 @@ pub async fn a_report_has_the_site_and_its_logs_and_no_secret(bed: Arc<Bed>) -> 
     }
     assert_eq!(leaks(&secrets, &files), [""; 0]);
     assert_eq!(files["omitted.txt"], "Nothing was omitted.\n");
+    // In the soak, these include the two that the refill has kept.
+    let volumes = admin.kubectl("get persistentvolumes -o name").await?.lines().count();
     for (start, end, count) in [
         ("site/GarageCluster/", "", 1),
         ("site/GarageNode/", "", 3),
         ("site/GarageKey/", "", 1),
         ("site/StatefulSet/", "", 3),
         ("site/PersistentVolumeClaim/", "", 6),
-        // Two are kept from the refill.
-        ("cluster/PersistentVolume/", "", 8),
+        ("cluster/PersistentVolume/", "", volumes),
         ("cluster/Node/", "", 3),
         ("operator/Deployment/", "", 1),
         ("operator/Lease/", "", 1),
@@ -159,7 +160,8 @@ pub async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<Bed>) -
     // Garage restores the block if it checks it between two of the deletions, so each attempt deletes it again.
     let text = eventually("every member reports the block", async || {
         let mut deleted = String::new();
-        for (node, set) in [("kn-1", FIRST), ("kn-2", SECOND), ("kn-3", FIRST)] {
+        // Only the soak moves the member on kn-2 to its second volumes.
+        for (node, set) in [("kn-1", FIRST), ("kn-2", FIRST), ("kn-2", SECOND), ("kn-3", FIRST)] {
             let delete = format!("find {} -type f -size +200k -print -delete", claims::path(set, "data"));
             deleted += &scenario.nodes.shell(node, &delete).await?;
         }

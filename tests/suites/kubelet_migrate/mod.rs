@@ -47,7 +47,7 @@ struct Scenario {
 pub fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, a_site_is_migrated_under_load_by_the_printed_steps),
-        test!(Ci, a_migrated_member_is_refilled_and_the_others_keep_their_pods),
+        test!(Soak, a_migrated_member_is_refilled_and_the_others_keep_their_pods),
         test!(Ci, the_way_back_leaves_no_condition_of_this_operator),
         test!(Ci, a_second_migration_reviews_the_buckets_again),
         test!(Ci, garage_runs_in_a_member_with_its_input_and_its_exit_code),
@@ -213,8 +213,9 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
     let cluster = site.get(&bed.client).await?.data;
     assert!(!cluster["status"].to_string().contains("written by the previous operator"), "{cluster}");
     admin.kubectl("wait --for=condition=Adopted garagebucket/plain garagekey/writer --timeout=10m").await?;
-    let report = load.report();
+    let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    admin.read_back(&load).await?;
 
     *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, before });
     Ok(())
@@ -222,6 +223,7 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
 
 async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<Bed>) -> TestResult {
     let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
     let admin = &scenario.admin;
     let member = admin.member_on("kn-2").await?;
     admin.run(&format!("hold {member}"), 0).await?;
