@@ -4,7 +4,7 @@
 #   tests/run.sh quick                      make test
 #   tests/run.sh ci [lint|unit|cluster]     make ci, or one part of it
 #
-# The steps run one after the other, so that no compiler runs beside a test with a deadline. No step is repeated or left out.
+# Everything is built first, so that no compiler runs beside a test with a deadline. No step is repeated or left out.
 # shellcheck disable=SC2329 # `step` and `prepare` call the functions that they are given
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
@@ -149,8 +149,15 @@ if [ "$tier" = quick ]; then
   prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
   export HOLDFAST_PROGRAMS=$target/programs/demo
   prepare 'Build the tests' build_tests
+  # The site mostly waits for Garage, so it starts now. Its output is shown after that of the other tests.
+  site='A site on a real API server'
+  touch "$logs/$site.log"
+  { timed "$site" one_suite_after_the_other || true; } >>"$logs/$site.log" 2>&1 &
+  job=$!
   step 'Unit and property tests, and the checks of the repository' "${tests[@]}" --quiet
-  step 'A site on a real API server' one_suite_after_the_other
+  heading "$site"
+  tail --lines=+1 --follow --pid="$job" "$logs/$site.log"
+  wait "$job" || echo "$site" >>"$logs/failed"
   finish
 fi
 
