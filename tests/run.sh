@@ -143,7 +143,7 @@ finish() {
 }
 
 if [ "$tier" = quick ]; then
-  echo "On two cores, this takes about 26 minutes in a new clone, and about 13 once everything is built."
+  echo "On two cores, this takes about 28 minutes in a new clone, and about 10 once everything is built."
   tests/needs.sh demo || exit
   steps=4
   prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
