@@ -90,7 +90,7 @@ suite_in_the_background() {
     "$(if [ "$result" = passed ]; then grep -E '^test result|: skipped' "$log"; else grep -v '^took ' "$log"; fi)"
 }
 # Starts the suites in their order, as places become free. Only one runs on real kubelets at a time, because the Nodes of each are in a
-# cgroup that weighs as much as all other suites together.
+# cgroup that weighs more than all other suites together.
 cluster_suites() {
   local at name ended free=$places
   local -A running=() taken=()

@@ -26,6 +26,9 @@ const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(50
 const SECOND: &str = "second";
 /// The objects that are written first. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
+/// What the operator and each member request. A Pod without a request has the lowest CPU weight, and on a busy machine, the member
+/// beside the operator would stall for longer than the RPC timeout.
+const CPU: &str = "500m";
 const DRAIN: &str = "drain --ignore-daemonsets --delete-emptydir-data --timeout=15m";
 
 /// The state that each test passes to the next. A failed test does not put it back.
@@ -74,6 +77,7 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
         "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+        "resources": {"requests": {"cpu": CPU}},
     });
     let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
     std::fs::write(&file, values.to_string())?;
@@ -106,7 +110,8 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     // A proof waits for two RPC timeouts, which are 300 s by default. All members get a shorter one at once.
     let generations = "get statefulsets -o jsonpath={.items[*].status.observedGeneration}";
     let before = admin.kubectl(generations).await?;
-    admin.edit(json!({"network": {"rpcTimeout": "10s"}, "updateStrategy": {"type": "OnDelete"}})).await?;
+    let (network, storage) = (json!({"rpcTimeout": "10s"}), json!({"resources": {"requests": {"cpu": CPU}}}));
+    admin.edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}})).await?;
     eventually("every StatefulSet has the new configuration", async || {
         let now = admin.kubectl(generations).await?;
         if now.split(' ').zip(before.split(' ')).all(|(now, before)| now != before) {
