@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::commands::{choose_engine, convert, lint, postpone, switch_layout};
+use crate::commands::{check_disks, choose_engine, convert, lint, postpone, switch_layout};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
@@ -43,6 +43,9 @@ pub enum Command {
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
     MissingBlocks(holdfast_alone::cli::MissingBlocks),
+    /// Refuse a disk on which Garage would harm the site. Runs as an init container.
+    #[command(hide = true)]
+    CheckDisks(check_disks::Args),
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]
     PostponeLifecycle(postpone::Args),

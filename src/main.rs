@@ -29,6 +29,7 @@ fn main() -> ExitCode {
         cli::Command::Status(args) => holdfast_alone::status(&args),
         cli::Command::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::default()),
         cli::Command::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
+        cli::Command::CheckDisks(args) => commands::check_disks::main(&args),
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),
         cli::Command::SwitchLayout(args) => commands::switch_layout::main(&args),

@@ -35,9 +35,9 @@ members:
   # Garage image tag for new sites whose spec sets no image. Defaults to the newest version that this release was
   # tested with. Existing sites keep their version.
   garageTag: null
-  # Run the operator's image as an init container in each new Garage Pod. It keeps a member that was down from
-  # deleting data that was written in the meantime. Defaults to true. Set to false if the storage Nodes cannot pull
-  # that image.
+  # Run the operator's image as an init container in each new Garage Pod. It checks the disks before Garage starts,
+  # and keeps a member that was down from deleting data that was written in the meantime. Defaults to true. Set to
+  # false if the storage Nodes cannot pull that image.
   postponeLifecycle: null
 
 # The older name of members. If a value is set in both, members takes precedence.

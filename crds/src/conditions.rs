@@ -552,6 +552,10 @@ reasons! {
         Suspended,
         /// Unknown: Kubernetes or Garage could not be read.
         NotObserved,
+        /// False: the check of a member's disks keeps Garage from starting, or a retired identity runs.
+        DiskRefused,
+        /// False: members have empty metadata beside blocks, and nothing shows that the site still has its metadata.
+        BlocksWithoutMetadata,
     }
 }
 

@@ -307,7 +307,7 @@ table! {
             "The member's Kubernetes Node is gone, and its pool does not have exactly one member without a role. Or there is nothing left to replace."
             "Follow the message. The pool needs exactly one member without a role, which takes over from the missing member.";
         WaitingForNewProcess False Waiting
-            "The operator has not yet confirmed a process with a new identity for the member. No Pod is running, its Admin API does not respond, or it still has the old identity."
+            "The operator has not yet confirmed a process with a new identity for the member. No Pod is running, its Admin API does not respond, it has the old or a retired identity, or it runs on the Node of another member."
             "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file, whose path NodeLocalPoolsReady shows. If you kept the metadata disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`.";
         WaitingForPeers False Waiting
             "The other nodes do not see the new identity, or it already has a role."
@@ -371,8 +371,14 @@ table! {
         MarkerMissing False Act
             "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
             "Mount the disk. Create the marker file that the message names only if the disk is mounted and new. If the disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+        DiskRefused False Act
+            "A member does not start, because its disk belongs to a replaced or removed identity, may be a copy of another site's, is in use, or cannot be checked."
+            "Follow the message: mount the right disk, or stop the other Pod, and delete the member's Pod. Override the refusal with the annotation allow-start only if the message's condition holds.";
+        BlocksWithoutMetadata False Act
+            "Data disks hold blocks, but the metadata beside them was empty. The site gets no first layout and no proof, which would delete those blocks."
+            "Give the members their old metadata disks. Only if the blocks may be deleted, set the annotation accept-metadata-loss to the code in the message.";
         VolumeUnavailable False Waiting
-            "A member cannot start because one of its claims has no volume, has lost its volume, or is being deleted."
+            "A member cannot start because one of its claims has no volume, has lost its volume, is being deleted, or is used by another Pod."
             "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass. If a volume is lost, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."

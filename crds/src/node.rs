@@ -213,6 +213,10 @@ pub struct GarageNodeStatus {
     /// The Kubernetes Node on which a member on claims runs, or last ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes_node: Option<String>,
+    /// The Kubernetes Node on which the recorded identity last ran. It differs from `kubernetesNode` while the member runs on new disks
+    /// elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity_node: Option<String>,
     /// For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
     #[serde(default, skip_serializing_if = "BoundVolumes::is_empty")]
     pub bound_volumes: BoundVolumes,
@@ -361,6 +365,11 @@ impl GarageNode {
             Some(_) => self.spec.kubernetes_node_name.as_deref(),
             None => self.status.as_ref()?.kubernetes_node.as_deref(),
         }
+    }
+
+    /// The Node on which its recorded identity last ran.
+    pub fn identity_node(&self) -> Option<&str> {
+        self.status.as_ref().and_then(|status| status.identity_node.as_deref()).or_else(|| self.last_node())
     }
 
     /// Whether it belongs to the GarageCluster of this name in its own namespace.

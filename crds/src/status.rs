@@ -205,8 +205,7 @@ pub struct SpentRequests {
     /// The last completed replacement, as `pool/kubernetes-node/old-id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_replacement: Option<String>,
-    /// Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
-    /// automatically.
+    /// Identities that were replaced. Their disks are outdated, so they do not start, and get no role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_identities: Vec<NodeId>,
     /// The last tokens of `rebuild` that are complete, or that the cluster was created with.

@@ -433,15 +433,21 @@ impl GarageCluster {
         self.status.as_ref()?.content_proof.as_ref()
     }
 
-    /// The identities whose role went to a member on another Node: that of the replacement on record, and those before it.
+    /// The identities that a completed replacement has retired. Earlier releases listed only those whose role went to another Node, and
+    /// kept the last of the others in `completedReplacement`.
     pub fn replaced_identities(&self) -> Vec<NodeId> {
         let spent = self.status.as_ref().and_then(|status| status.spent_requests.as_ref());
         let mut all = spent.map(|spent| spent.replaced_identities.clone()).unwrap_or_default();
-        let last = self
-            .service()
-            .filter(|service| service.phase == ServicePhase::Completed && service.successor_node.is_some());
-        let last = last.and_then(|service| Some(service.replacement.as_ref()?.old_node_id));
-        all.extend(last.filter(|id| !all.contains(id)));
+        let on_record = self.service().filter(|service| service.phase == ServicePhase::Completed);
+        let on_record = on_record.and_then(|service| Some(service.replacement.as_ref()?.old_node_id));
+        let last = spent.and_then(|spent| spent.completed_replacement.as_ref()?.parse().ok());
+        for id in
+            last.map(|last: crate::requests::ReplaceRequest| last.old_node_id).into_iter().chain(on_record)
+        {
+            if !all.contains(&id) {
+                all.push(id);
+            }
+        }
         all
     }
 

@@ -76,6 +76,13 @@ pub async fn load(
                 return view;
             }
         }
+        if !objects::unattended_claims(&view).is_empty() {
+            // The cache has only the site's own Pods.
+            let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+            let all = answer("the Pods of", &namespace, api.list(&ListParams::default())).await;
+            let in_use = objects::claims_in_use(&view, all.as_ref().map(|list| list.items.as_slice()));
+            view.refused_pods.extend(in_use);
+        }
     }
     let maps = if settings.manage {
         read_referenced_config_maps(&mut view, client, &namespace).await

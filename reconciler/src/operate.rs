@@ -25,7 +25,7 @@ use crate::site::report::{condition, node_status, snapshot_status, status};
 use crate::site::resources::secrets::{self, Ready};
 use crate::site::resources::{clients, eviction, objects, owners};
 use crate::site::runtime::connect::{self, Apart};
-use crate::site::runtime::{layout, lifecycle_guard, speed, workers};
+use crate::site::runtime::{disk_check, layout, lifecycle_guard, speed, workers};
 use crate::site::updates::{
     adoption, factor_change, rollout_facts, running_config, snapshot_default, tokens, upgrade,
 };
@@ -110,6 +110,7 @@ fn plan(
     let members = Members::read(&declared, input, now, &mut problems);
     let planner = Planner::new(input, cluster, &declared, &members, now);
 
+    planner.disk_check(&mut step, &mut problems);
     members.plan_workloads(secrets.as_ref(), planner.may_start(), &mut step, &mut problems);
     planner.budgets(secrets.is_some(), &mut step, &mut problems);
     planner.processes(&mut step, &mut problems);
@@ -140,6 +141,9 @@ fn read_declared(
     }
     let declared = Declared::read(site, input, problems).map_err(|why| (PoolsReason::NotObserved, why))?;
     problems.extend(declared.withheld(view));
+    problems.extend(declared.site.destructive.iter().map(|why| {
+        Problem::new(PoolsReason::UnsafeChange, format!("the operator does not apply this setting: {why}"))
+    }));
     if !declared.site.not_managed.is_empty() {
         let what = declared.site.not_managed.join(" and ");
         let message = format!("this operator does not run {what}; the storage members are unaffected");
@@ -189,6 +193,22 @@ impl<'a> Planner<'a> {
         self.may_change() && !self.members.roster.stopped
     }
 
+    /// Publishes the retired identities before a member starts. Until the records are restored, a list from a backup knows more.
+    fn disk_check(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
+        let (site, roster) = (&self.declared.site, &self.members.roster);
+        if self.recovery.pause().is_none() {
+            step.actions.extend(disk_check::publish(
+                site,
+                roster,
+                &self.input.observation.kubernetes,
+                problems,
+            ));
+        }
+        if self.may_start() {
+            disk_check::recheck(site, roster, self.input, &mut step.actions);
+        }
+    }
+
     /// Protects the members from evictions and reboots.
     fn budgets(&self, has_secrets: bool, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, view) =
@@ -217,7 +237,7 @@ impl<'a> Planner<'a> {
     /// Assigns roles, and keeps the records of who had which.
     fn layout(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
-        let doubt = self.recovery.doubt(input);
+        let doubt = self.recovery.lost_metadata(input).or_else(|| self.recovery.doubt(input));
         // U5: smaller capacities enter the layout together, or data would move to the members that still have the old one.
         let edits_member = |action: &Action| matches!(action, Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode);
         let is_resizing = input.observation.kubernetes.cluster.rebuild().allows_changes()
@@ -263,6 +283,7 @@ impl<'a> Planner<'a> {
         removed::note(&mut condition, &observation.kubernetes);
         condition::note_apart(&mut condition, &self.apart);
         condition::note_ignored(&mut condition, self.cluster.annotations());
+        disk_check::note(&mut condition, site, roster);
         condition
     }
 

@@ -17,8 +17,9 @@ use kube::ResourceExt as _;
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
 use crate::operations::{active_hold, blocking_proof, is_out};
-use crate::proof::{Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::proof::{Busy, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
+use crate::site::recovery::Unaccounted;
 use crate::site::{self, pods};
 
 /// What the proof needs to know of this cluster.
@@ -80,7 +81,10 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
                 .collect()
         }),
         pods: pods(view, memory),
-        busy: blocking_proof(view),
+        busy: blocking_proof(view).or_else(|| {
+            let what = Unaccounted::read(&cluster.id()?, view, memory)?.objection()?;
+            Some(Busy { what, moves_data: false })
+        }),
         serviced: active_hold(cluster).and_then(|service| service.garage_node_id),
         is_out: active_hold(cluster).is_some_and(is_out),
         clock: view.clock,

@@ -1,5 +1,6 @@
 //! Subcommands that run once and exit.
 
+pub mod check_disks;
 pub mod choose_engine;
 pub mod convert;
 pub mod crds;

@@ -12,9 +12,9 @@ use rmp_serde::decode::Error;
 use serde::Deserialize;
 
 /// Garage's layout file in its metadata directory.
-const FILE: &str = "cluster_layout";
+pub(super) const FILE: &str = "cluster_layout";
 /// What precedes the MessagePack in that file, in every Garage 2.
-const MARKER: &[u8] = b"G010lh";
+pub(super) const MARKER: &[u8] = b"G010lh";
 
 /// Flags of `switch-layout`.
 #[derive(Debug, clap::Args)]

@@ -224,6 +224,23 @@ tests:
               summary: A member of objects/site-a is running but returns errors to clients.
               description: The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
 
+  - name: a disk that the check refuses
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="DiskRefused"}
+        values: 1x35
+    alert_rule_test:
+      - { eval_time: 1m, alertname: GarageDiskRefused, exp_alerts: [] }
+      - { eval_time: 35m, alertname: GarageMemberAway, exp_alerts: [] }
+      - eval_time: 2m
+        alertname: GarageDiskRefused
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: NodeLocalPoolsReady, status: "False", reason: DiskRefused }
+            exp_annotations:
+              runbook: docs/src/disk-check.md#the-disk-check
+              summary: A member of objects/site-a has the wrong disks.
+              description: The NodeLocalPoolsReady condition names the disk and the next step. Do not wipe a disk before you have read it.
+
   - name: a member that stays away
     interval: 1m
     input_series:

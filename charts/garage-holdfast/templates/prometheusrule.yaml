@@ -223,9 +223,24 @@ spec:
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is running but returns errors to clients.
             description: >-
               The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
+        - alert: GarageDiskRefused
+          expr: >-
+            garage_holdfast_condition{type="NodeLocalPoolsReady",reason=~"BlocksWithoutMetadata|DiskRefused"} == 1
+          for: 2m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "disk-check.md#the-disk-check") | nindent 12 }}
+            summary: >-
+              A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has the wrong disks.
+            description: >-
+              The NodeLocalPoolsReady condition names the disk and the next step. Do not wipe a disk before you have read it.
         - alert: GarageMemberAway
           expr: >-
-            sum by (namespace, cluster) (garage_holdfast_condition{type="NodeLocalPoolsReady",status!="True",reason!~"MemberFails|NotManaged|OutOfService|RemovalNotManaged|Stopping|Suspended"}) > 0
+            sum by (namespace, cluster) (garage_holdfast_condition{type="NodeLocalPoolsReady",status!="True",reason!~"BlocksWithoutMetadata|DiskRefused|MemberFails|NotManaged|OutOfService|RemovalNotManaged|Stopping|Suspended"}) > 0
           for: 30m
           labels:
             severity: warning

@@ -49,6 +49,7 @@ webhooks:
           ? ({{ $validated }}.exists(k, object.metadata.?annotations[?k].hasValue())
           {{- if $members.manage }}
           || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $untested }})
+          || object.?spec.?storage.?metadataSnapshotsDir.hasValue() || object.?spec.?blocks.?size.hasValue()
           {{- end }}
           || {{ $scheduled }}.exists(k, object.{{ $verification }}.hasValue())
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
@@ -61,6 +62,8 @@ webhooks:
           || {{ $now }} < {{ $before }} || ({{ $now }} > 0 && {{ $before }} == 0)
           || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata
           || object.?spec.?storage.?data != oldObject.?spec.?storage.?data
+          || object.?spec.?storage.?metadataSnapshotsDir != oldObject.?spec.?storage.?metadataSnapshotsDir
+          || object.?spec.?blocks.?size != oldObject.?spec.?blocks.?size
           {{- end }}
           || (({{ $members.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $untested }})
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())

@@ -9,9 +9,10 @@ use super::FactorRequest;
 use crate::claims::{Volumes, group_capacity, group_size, is_manual, slot_name};
 use crate::ids::{NodeId, Quoted};
 use crate::node::GarageNode;
+use crate::placement::Locations;
 use crate::removal::fit::{self, Disk, Holder};
 use crate::spec::{ConsistencyMode, ZoneRedundancyMode};
-use crate::units::{coarse_size, count};
+use crate::units::count;
 use crate::v1beta2::GarageCluster;
 use crate::{rebuild, removal};
 
@@ -144,6 +145,16 @@ pub fn zones(members: &[Holder]) -> usize {
 /// Checks that the new copies fit on one kind of disk, `data` or `metadata`. A member may get its whole share before it has passed on
 /// what it had.
 pub fn check_space(request: FactorRequest, kind: &str, members: &[Holder]) -> Result<(), String> {
+    check_space_at(request, kind, members, &Locations::default())
+}
+
+/// The same for members that may share a file system.
+pub fn check_space_at(
+    request: FactorRequest,
+    kind: &str,
+    members: &[Holder],
+    locations: &Locations,
+) -> Result<(), String> {
     let disk = |member: &Holder| {
         member
             .disk
@@ -156,19 +167,14 @@ pub fn check_space(request: FactorRequest, kind: &str, members: &[Holder]) -> Re
         zones.entry(&member.zone).or_default().push(member);
     }
     let (copy, to) = (stored / u128::from(request.from), usize::from(request.to));
+    let mut needs = Vec::new();
     for (member, share) in fit::shares(copy * u128::from(request.to), to, zones.len().min(to), &zones) {
         let disk = disk(member)?;
-        let needed = share.min(copy.saturating_sub(disk.stored.into())) + u128::from(disk.total / 100);
-        if needed > disk.available.into() {
-            return Err(format!(
-                "{} would need about {} of free space on its {kind} disk, but has {}; delete objects, enlarge that disk or add a member",
-                member.name,
-                coarse_size(needed),
-                coarse_size(disk.available.into())
-            ));
-        }
+        needs.push((member, disk, share.min(copy.saturating_sub(disk.stored.into()))));
     }
-    Ok(())
+    locations.lacking_space(&needs).map_or(Ok(()), |(need, free)| {
+        Err(format!("{need} of free space on its {kind} disk, but has {free}; delete objects, enlarge that disk or add a member"))
+    })
 }
 
 /// The members that the site will have, as far as its objects show: its GarageNodes, and those that the default group has yet to create.
@@ -253,7 +259,7 @@ pub fn check_site(
     let members = recorded_members(cluster, nodes)?;
     if !may_gain_members {
         check_members(request, min_zones(cluster), &members)?;
-        check_space(request, "data", &members)?;
+        check_space_at(request, "data", &members, &Locations::of(nodes.iter().copied()))?;
     }
     Ok(members)
 }

@@ -239,3 +239,27 @@ fn a_member_is_held_only_once_the_change_cannot_be_withdrawn_and_never_replaced_
         [Some(Rule::V34), None, None]
     );
 }
+
+#[test]
+fn a_revert_that_restores_the_request_of_the_previous_change_is_a_rollback() {
+    let second = |phase| {
+        let mut site = Site::during(phase);
+        site.cluster["status"]["factorChange"]["from"] = json!(2);
+        site.cluster["status"]["runningConfig"]["replicationFactor"] = json!(2);
+        json_patch::merge(&mut site.cluster, &edit(Some("2-to-3"), 3, 3));
+        site
+    };
+    let (revert, mut unseen) = (edit(Some("1-to-2"), 2, 2), second("Proving"));
+    unseen.nodes[1]["status"]["inLayout"] = json!(true);
+    unseen.cluster["status"]["factorChange"] = Value::Null;
+    for site in [second("Proving"), second("Restarting"), unseen] {
+        assert!(site.apply(&revert).allowed(), "{:?}", site.apply(&revert));
+    }
+    assert!(
+        second("Syncing")
+            .apply(&edit(Some("1-to-2"), 2, 3))
+            .message()
+            .contains("can no longer be rolled back")
+    );
+    assert!(second("Proving").apply(&edit(Some("2-to-4"), 4, 4)).message().contains("To roll that back"));
+}

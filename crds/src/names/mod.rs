@@ -66,6 +66,10 @@ pub mod annotation {
             RAISE_FACTOR = "raise-replication-factor";
             /// The code in the `FullyReplicated` message: accepts that one suspected loss of metadata.
             ACCEPT_METADATA_LOSS = "accept-metadata-loss";
+            /// The codes in refusals of the disk check, separated by commas: each allows that start.
+            ALLOW_START = "allow-start";
+            /// The name of a Node: a replacement may put a second member on it.
+            SHARE_NODE = "share-node";
             /// `pool/kubernetes-node`: hold this member out of service while present.
             OUT_OF_SERVICE = "node-local-out-of-service";
             /// The held member's identity: allows the hold without a proof.

@@ -173,6 +173,19 @@ pub(crate) fn fits(cluster: &GarageCluster, node: &GarageNode, wanted: &Volumes)
         let stored = data.map(|it| fit::Disk::of(cluster, id, it.available, it.total).stored);
         let writable = wanted.data.iter().filter(|volume| !volume.read_only);
         check("data", stored, writable.filter_map(size).fold(0, u64::saturating_add))?;
+        // N158: a provisioner that made a directory on a much larger disk makes the new one beside it.
+        let size = wanted.data.iter().filter_map(bound).fold(0, u64::saturating_add);
+        if let Some((disk, stored)) =
+            data.zip(stored).filter(|(it, stored)| it.total / 2 > size && *stored > it.available)
+        {
+            return Err(format!(
+                "{} has about {} of data, and the file system that would hold its old and its new volume has {} free; free space, or \
+                 change only the StorageClass first",
+                name(node),
+                coarse_size(stored.into()),
+                coarse_size(disk.available.into())
+            ));
+        }
     }
     // A volume that is a directory on a much larger disk shows the usage of that disk, and has no limit of its own.
     let is_directory = metadata.zip(bound(&wanted.metadata)).is_some_and(|(it, bound)| it.total / 2 > bound);

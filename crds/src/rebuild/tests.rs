@@ -256,3 +256,17 @@ fn a_malformed_pause_pauses_and_an_unreadable_record_counts_as_none() {
     let site = Site::new().with(&request("one")).with(&record(&json!({"remaining": 7}))).stored();
     assert_eq!((site.cluster.member_rebuild(), site.cluster.rebuild_token()), (None, Some("one")));
 }
+
+#[test]
+fn a_smaller_volume_needs_room_beside_the_old_one_on_a_shared_disk() {
+    let edits = [request("one"), volume("data", &json!({"size": "90Gi"}))];
+    let blocks = json!({"nodeId": "21".repeat(32), "intact": {"blocks": 40_000, "blockRefs": 40_000}});
+    let with_free = |available: &str| {
+        let site = Site::new().with(&json!({"status": {"redundancy": {"databases": [blocks]}}}));
+        site.with_last_member(
+            &json!({"status": {"dataPartition": {"available": available, "total": "500Gi"}}}),
+        )
+    };
+    assert_refused(&with_free("30Gi").edit(&edits), Rule::V35, "its old and its new volume");
+    assert_allowed(&with_free("60Gi").edit(&edits));
+}

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{NodeId, Quoted};
-use crate::units::{coarse_size, count};
+use crate::placement::Locations;
+use crate::units::count;
 use crate::v1beta2::GarageCluster;
 
 /// Garage's default block size.
@@ -61,6 +62,17 @@ pub fn factor(cluster: &GarageCluster) -> usize {
 
 /// Checks that `rest` can do without `leaving`. The error has the numbers and the next step.
 pub fn check(factor: usize, min_zones: Option<i32>, leaving: &Holder, rest: &[Holder]) -> Result<(), String> {
+    check_at(factor, min_zones, leaving, rest, &Locations::default())
+}
+
+/// The same for nodes that may share a file system.
+pub fn check_at(
+    factor: usize,
+    min_zones: Option<i32>,
+    leaving: &Holder,
+    rest: &[Holder],
+    locations: &Locations,
+) -> Result<(), String> {
     if rest.len() < factor {
         return Err(format!(
             "{} would remain, but the replication factor is {factor}; add a member first, or replace this one",
@@ -81,7 +93,7 @@ pub fn check(factor: usize, min_zones: Option<i32>, leaving: &Holder, rest: &[Ho
             Quoted(&leaving.zone)
         ));
     }
-    space(factor, zones.len().min(factor), leaving, &zones)
+    space(factor, zones.len().min(factor), leaving, &zones, locations)
 }
 
 /// Checks that each remaining node has room for its share.
@@ -90,6 +102,7 @@ fn space(
     spread: usize,
     leaving: &Holder,
     zones: &BTreeMap<&str, Vec<&Holder>>,
+    locations: &Locations,
 ) -> Result<(), String> {
     let disk = |holder: &Holder| {
         let unknown = || format!("{} does not report its free space; wait until it is up", holder.name);
@@ -103,19 +116,16 @@ fn space(
     }
     // A dead node reports nothing, and counts as being as full as the fullest of the others.
     let total = stored + leaving.disk.map_or(fullest, |disk| disk.stored.into());
+    let mut needs = Vec::new();
     for (holder, bytes) in shares(total, factor, spread, zones) {
         let disk = disk(holder)?;
-        let needed = bytes.saturating_sub(disk.stored.into()) + u128::from(disk.total / 100);
-        if needed > disk.available.into() {
-            return Err(format!(
-                "{} would need about {} of free space, but has {}; delete objects, enlarge its disk or add a member first",
-                holder.name,
-                coarse_size(needed),
-                coarse_size(disk.available.into())
-            ));
-        }
+        needs.push((holder, disk, bytes.saturating_sub(disk.stored.into())));
     }
-    Ok(())
+    locations.lacking_space(&needs).map_or(Ok(()), |(need, free)| {
+        Err(format!(
+            "{need} of free space, but has {free}; delete objects, enlarge its disk or add a member first"
+        ))
+    })
 }
 
 /// Spreads `total` bytes, which include all copies, as Garage does: by capacity, with at most one copy on a node, and with a copy in

@@ -128,8 +128,8 @@ requests! {
     /// `accept-metadata-loss`.
     AcceptMetadataLoss => RequestSpec::new(
         key::ACCEPT_METADATA_LOSS,
-        "the code in the `FullyReplicated` message",
-        "GarageCluster. Accepts the current metadata after `MetadataMayBeLost`: a proof then deletes every block that it does not reference. A code is valid for one incident only.",
+        "the code in the message of `FullyReplicated` or `NodeLocalPoolsReady`",
+        "GarageCluster. Accepts the current metadata after `MetadataMayBeLost` or `BlocksWithoutMetadata`: a proof then deletes every block that it does not reference. A code is valid for one incident only.",
     ),
     /// `node-local-out-of-service`.
     Hold => RequestSpec {
@@ -249,6 +249,18 @@ requests! {
             "GarageCluster, together with the new `spec.replication.factor`. Raises the replication factor, with downtime. Until the new layout is applied, removing it and setting the old factor rolls the change back.",
         )
     },
+    /// `allow-start`.
+    AllowStart => RequestSpec::new(
+        key::ALLOW_START,
+        "codes from the `NodeLocalPoolsReady` message, separated by commas",
+        "GarageCluster. Each code overrides one refusal of the disk check after `DiskRefused`. Remove it once the member runs.",
+    ),
+    /// `share-node`.
+    ShareNode => RequestSpec::new(
+        key::SHARE_NODE,
+        "the name of a Node",
+        "GarageCluster. Allows a replacement to put a member on this Node although another member runs there.",
+    ),
 }
 
 requests! {

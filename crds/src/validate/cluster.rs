@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, factor, flux, image, rebuild,
-    removal, schedule, settings, transport, volumes,
+    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image,
+    rebuild, removal, schedule, settings, transport, volumes,
 };
 use crate::convert::Version;
 use crate::ids::{MemberName, MemberRef, Quoted, Whole};
@@ -106,6 +106,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
         warnings.extend(settings::validate(old, new, lookup)?);
         removal::of_cluster(old, new, lookup)?;
     }
+    destructive::of_cluster(change.old.as_ref(), new, lookup)?;
     warnings.extend(volumes::of_cluster(change.old.as_ref(), new, lookup)?);
     warnings.extend(schedule::validate(change.old.as_ref(), new)?);
     warnings.extend(image::warning(change.old.as_ref(), new));

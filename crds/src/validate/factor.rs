@@ -30,9 +30,15 @@ fn running(cluster: &ClusterView<'_>) -> i64 {
     cluster.running.as_ref().map_or(cluster.factor, |running| running.replication_factor)
 }
 
+/// The request after an update. A revert in Git restores that of the previous change, which counts as none (X8).
+fn request_after(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Option<FactorRequest> {
+    let current = open(old).map(FactorChange::request).or_else(|| pending(old));
+    request(new).filter(|request| current.is_none_or(|current| request.to != current.from))
+}
+
 /// The request that this update adds.
 fn added(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Option<FactorRequest> {
-    request(new).filter(|request| Some(*request) != self::request(old))
+    request_after(old, new).filter(|request| Some(*request) != self::request(old))
 }
 
 /// The request that the operator has yet to see, or has refused.
@@ -49,7 +55,7 @@ pub(super) fn governs(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
 pub(super) fn is_withdrawn(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
     let is_reversible =
         |change: &FactorChange| change.phase.is_reversible() || change.phase == FactorPhase::RollingBack;
-    request(new).is_none() && open(old).map_or_else(|| pending(old).is_some(), is_reversible)
+    request_after(old, new).is_none() && open(old).map_or_else(|| pending(old).is_some(), is_reversible)
 }
 
 /// The site that the rule needs for this change.
@@ -64,20 +70,29 @@ fn refuse<T>(about: About, what: fmt::Arguments<'_>) -> Result<T, Refused> {
 
 pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lookup) -> Findings {
     let is_touched = request(old) != request(new) || old.factor != new.factor;
+    let asked = request_after(old, new);
     match (open(old), added(old, new)) {
         _ if !is_touched || new.deleting => Ok(Vec::new()),
-        (Some(change), _) => during(change, new),
+        (Some(change), _) => during(change, asked, new),
         (None, Some(request)) => begin(request, old, new, lookup),
-        (None, None) => pending(old).map_or(Ok(Vec::new()), |request| before_layout(request, new)),
+        (None, None) => pending(old).map_or(Ok(Vec::new()), |request| before_layout(request, asked, new)),
     }
 }
 
 /// An update while a change is open.
-fn during(change: &FactorChange, new: &ClusterView<'_>) -> Findings {
+fn during(change: &FactorChange, asked: Option<FactorRequest>, new: &ClusterView<'_>) -> Findings {
     let (what, own) = (change.describe(), change.request());
     let is_old = new.factor == i64::from(own.from);
     let is_new = new.factor == i64::from(own.to);
-    match (change.phase, request(new)) {
+    match (change.phase, asked) {
+        (phase, Some(other)) if other != own && phase.is_reversible() => refuse(
+            REQUEST,
+            format_args!(
+                "{RAISE_FACTOR} cannot become {other} while {what}. To roll that back, remove the annotation and set the factor to {} in \
+                 one change",
+                own.from
+            ),
+        ),
         (_, Some(other)) if other != own => refuse(
             REQUEST,
             format_args!("{RAISE_FACTOR} cannot become {other} while {what}; wait until that has ended"),
@@ -95,7 +110,7 @@ fn during(change: &FactorChange, new: &ClusterView<'_>) -> Findings {
                 "{what}; wait until status.factorChange.phase is RolledBack, then request the change again"
             ),
         ),
-        (phase, _) if phase.is_reversible() => before_layout(own, new),
+        (phase, _) if phase.is_reversible() => before_layout(own, asked, new),
         (_, Some(_)) if is_new => Ok(Vec::new()),
         (_, None) if is_new => Ok(vec![REQUEST.warn(format!(
             "{RAISE_FACTOR}: the new layout is applied, so the change to factor {} continues",
@@ -112,9 +127,9 @@ fn during(change: &FactorChange, new: &ClusterView<'_>) -> Findings {
 }
 
 /// The request and the new factor stay together, or are both taken back.
-fn before_layout(own: FactorRequest, new: &ClusterView<'_>) -> Findings {
+fn before_layout(own: FactorRequest, asked: Option<FactorRequest>, new: &ClusterView<'_>) -> Findings {
     let FactorRequest { from, to } = own;
-    match request(new) {
+    match asked {
         Some(_) if new.factor == i64::from(to) => Ok(Vec::new()),
         None if new.factor == i64::from(from) => Ok(Vec::new()),
         _ => refuse(
@@ -197,6 +212,12 @@ fn of_site(
     let nodes: Vec<_> = site.nodes.iter().collect();
     let members = fit::check_site(&cluster, &nodes, request, may_gain_members)?;
     let mut warnings = vec![format!("{RAISE_FACTOR}: {}", fit::downtime(&cluster, request, members.len()))];
+    let mut seen = std::collections::BTreeSet::new();
+    if let Some(node) = nodes.iter().filter_map(|node| node.last_node()).find(|node| !seen.insert(*node)) {
+        warnings.push(format!(
+            "{RAISE_FACTOR}: several members run on Node {node}, so their copies would be lost together"
+        ));
+    }
     let zones = fit::zones(&members);
     if (2..usize::from(request.to)).contains(&zones) {
         warnings.push(format!(

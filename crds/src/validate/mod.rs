@@ -13,6 +13,7 @@ mod about;
 mod acknowledge;
 mod claim_members;
 mod cluster;
+mod destructive;
 mod disks;
 mod factor;
 mod flux;
@@ -102,11 +103,13 @@ pub enum Rule {
     V34,
     /// A rolling rebuild.
     V35,
+    /// Settings that destroy data.
+    V45,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -131,6 +134,7 @@ impl Rule {
         Self::V33,
         Self::V34,
         Self::V35,
+        Self::V45,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -160,6 +164,7 @@ impl Rule {
             Self::V33 => "V33",
             Self::V34 => "V34",
             Self::V35 => "V35",
+            Self::V45 => "V45",
         }
     }
 
@@ -190,6 +195,7 @@ impl Rule {
             Self::V33 => "proofs need one valid interval or schedule",
             Self::V34 => "the replication factor is raised alone, on a site that can take it",
             Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
+            Self::V45 => "no setting may make Garage destroy data",
         }
     }
 }
@@ -556,6 +562,7 @@ pub(crate) fn findings(request: &Request<'_>, lookup: &Lookup) -> Findings {
             node::validate(change, lookup)
                 .and_then(|()| removal::of_node(change, lookup))
                 .map_err(|refusal| Refused { about: About::Object, refusal })?;
+            destructive::of_node(change, lookup)?;
             volumes::of_node(change, lookup)
         }
         Subject::Nothing => Ok(Vec::new()),

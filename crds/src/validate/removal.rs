@@ -241,7 +241,9 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
     let Some(leaving) = holder(cluster, node) else { return Ok(()) };
     let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);
-    fit::check(fit::factor(cluster), min_zones, &leaving, &rest).map_err(|why| refuse(Rule::V30, &why))
+    let locations = crate::placement::Locations::of(others());
+    fit::check_at(fit::factor(cluster), min_zones, &leaving, &rest, &locations)
+        .map_err(|why| refuse(Rule::V30, &why))
 }
 
 /// The storage role of a GarageNode, as its status shows it.

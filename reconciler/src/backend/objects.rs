@@ -8,6 +8,7 @@ use kube::ResourceExt as _;
 use super::claims;
 pub(crate) use super::claims::group::has_existing_claims;
 pub(crate) use super::claims::retention::{has_finalizer, on_deletion, remove_finalizer};
+pub(crate) use super::claims::users::{find as claims_in_use, unattended as unattended_claims};
 use crate::act::{Action, Kind, Target};
 use crate::observe::KubernetesView;
 use crate::site::pods;

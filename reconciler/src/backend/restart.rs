@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, snapshot_directory};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, annotation::cluster::RPC_IDENTITY_SHA256};
 use holdfast_crds::spec::UpdateStrategyType;
@@ -20,6 +21,8 @@ use crate::site::members::obstacle::{Cause, Obstacle};
 use crate::site::members::scheduling::{self, Rules};
 use crate::site::pods::{self, ADMIN_TOKEN, token_key};
 use crate::site::problem::Problem;
+use crate::site::render::disk_check::is_data_volume;
+use crate::site::updates::running_config;
 
 /// A Secret or ConfigMap without which the kubelet does not start a Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +49,9 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
         return Some(found(Cause::DeletedClaim, why));
     }
     pods::ran_on(pod).filter(|_| view.unread.is_none())?;
+    if let Some(why) = deleted_files(view, pod) {
+        return Some(found(Cause::DeletedFiles, why));
+    }
     let Some(template) = Scope::of(&member).template(view) else {
         let why =
             "its StatefulSet or DaemonSet is missing, so it would get no new Pod; see NodeLocalPoolsReady";
@@ -64,14 +70,14 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
     placement(view, &member, pod, template, node).map(|(cause, why)| found(cause, why))
 }
 
-/// Records for each member why it would not start again, and reports a deleted claim.
+/// Records for each member why it would not start again, and reports a restart that would lose data.
 pub(super) fn find_obstacles(roster: &mut Roster<'_>, view: &KubernetesView, problems: &mut Vec<Problem>) {
     let find = |member: &Member<'_>| obstacle(view, member.pod?, roster.starts(&member.name));
     let found: Vec<_> = roster.all.values().map(find).collect();
     for (member, obstacle) in roster.all.values_mut().zip(found) {
         member.obstacle = obstacle;
-        problems
-            .extend(member.deleted_claim().map(|why| Problem::new(PoolsReason::UnsafeChange, why.clone())));
+        let loses_data = member.obstacle.as_ref().filter(|it| it.cause <= Cause::DeletedFiles);
+        problems.extend(loses_data.map(|it| Problem::new(PoolsReason::UnsafeChange, it.message.clone())));
     }
 }
 
@@ -109,6 +115,24 @@ fn deleted_claim(view: &KubernetesView, pod: &Pod) -> Option<String> {
          persistentVolumeReclaimPolicy of volume {} to Retain, then follow 'A claim was deleted by mistake' in the manual",
         claim.name_any(),
         claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default(),
+    ))
+}
+
+/// N156: Garage keeps using a database that it has deleted after a snapshot, so a restart is what makes the loss final.
+fn deleted_files(view: &KubernetesView, pod: &Pod) -> Option<String> {
+    let spec = pod.spec.as_ref()?;
+    let value =
+        running_config::setting(running_config::Source::of(spec)?.text(view)?, "metadata_snapshots_dir");
+    let directory =
+        value.map_or(Some(DEFAULT_SNAPSHOT_DIRECTORY.to_owned()), |it| serde_json::from_str(it).ok())?;
+    let mounts = spec.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten());
+    snapshot_directory(
+        &directory,
+        mounts.filter(|it| is_data_volume(&it.name)).map(|it| it.mount_path.as_str()),
+    )?;
+    Some(format!(
+        "it runs with the snapshot directory {directory:?}, in which Garage deletes its own files, so its database may exist only \
+         until it stops. See 'Garage has deleted its own files' in the manual"
     ))
 }
 

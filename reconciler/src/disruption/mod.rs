@@ -60,6 +60,9 @@ pub struct Input<'a> {
     pub timings: &'a Timings,
 }
 
+/// F8.
+const NOT_COORDINATED: &str = ". Other sites are not coordinated and may allow a disruption at the same time, so take only one node of the whole federation down";
+
 /// `DisruptionAllowed`.
 pub type Condition = conditions::Condition<Reason>;
 
@@ -114,7 +117,8 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
         let all = facts.storage.len();
         let message = format!(
             "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
-             not wipe a disk based on this condition, because it does not verify redundancy{}",
+             not wipe a disk based on this condition, because it does not verify redundancy{}{}",
+            if facts.federated { NOT_COORDINATED } else { "" },
             unread_counters(facts).unwrap_or_default()
         );
         Condition::yes(Reason::AllCaughtUp, message)

@@ -44,7 +44,7 @@ pub(crate) fn shared_machine(
 /// N73: the answer while a member would not start again. A deleted claim comes before every other reason, because it loses data.
 pub(crate) fn with_obstacle(condition: Condition, obstacle: Option<&Obstacle>) -> Condition {
     let would_be_allowed = condition.is_true() || condition.reason == Reason::CatchingUp;
-    match obstacle.filter(|it| would_be_allowed || it.cause == Cause::DeletedClaim) {
+    match obstacle.filter(|it| would_be_allowed || it.cause <= Cause::DeletedFiles) {
         Some(obstacle) => Condition::no(Reason::PreconditionsNotMet, obstacle.message.clone()),
         None => condition,
     }

@@ -373,3 +373,13 @@ fn missed_writes_count_even_if_the_counters_were_unreadable_or_higher_before() {
         assert_eq!(reason(&site.elapse(5)), Reason::CatchingUp, "{before:?}");
     }
 }
+
+#[test]
+fn a_federated_site_says_that_the_other_sites_are_not_coordinated() {
+    for is_federated in [false, true] {
+        let mut site = Looker::new(1);
+        site.world.site.remote_clusters = is_federated;
+        site.until_allowed();
+        assert_eq!(site.poll().condition.message.contains("Other sites are not coordinated"), is_federated);
+    }
+}

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::start::Report;
 use holdfast_crds::status::Time;
 use holdfast_crds::v1beta2::GarageCluster;
 
 use crate::observe::{Core, GarageView, Observation, Role, evaluate};
 use crate::proof::Timings;
 use crate::rollout::{Copied, Pending};
+use crate::site::members::disk_check;
 use crate::site::members::member::{self, Process, Roster};
 use crate::site::pods;
 use crate::site::updates::{image, upgrade};
@@ -33,8 +35,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_managed: bool,
     /// A Pod that does not listen for clients exists, possibly of an earlier GarageCluster.
     pub(crate) has_closed_pod: bool,
-    /// The disks of members exist.
-    pub(crate) has_disks: bool,
+    /// What an administrator must decide about members that found blocks beside their empty metadata, unless that is confirmed.
+    pub(crate) found_blocks: Option<String>,
     /// The operator can add its init container to a Pod.
     pub(crate) has_own_image: bool,
     pub(crate) proof: Proof,
@@ -79,6 +81,10 @@ pub(crate) struct Member {
     /// The role that its spec asks for.
     pub(crate) role: Result<Role, String>,
     pub(crate) snapshot: Option<Pending>,
+    /// The name of its Node.
+    pub(crate) node: Option<String>,
+    /// What the check of its disks has reported.
+    pub(crate) disk_check: Report,
 }
 
 impl Member {
@@ -129,6 +135,8 @@ fn describe(member: &member::Member<'_>, observation: &Observation) -> Member {
             || runs.is_some_and(|runs| image::is_another_version(runs, member.image)),
         role: member.role.clone(),
         snapshot: id.map(|id| upgrade::for_snapshot(member, id, observation)),
+        node: member.node_name().map(str::to_owned),
+        disk_check: pod.and_then(disk_check::report).unwrap_or_default(),
     }
 }
 

@@ -70,6 +70,18 @@ impl<'a> Run<'a> {
                 "the new layout was not applied, as the operator's log shows, and is tried again at {retry_at}"
             ));
         }
+        // N151: without a layout nothing is written, so a database that knows blocks was filled by the others.
+        let is_unfilled = |(member, id): &(&Member, NodeId)| {
+            member.disk_check.blocks_found_at.is_some()
+                && facts.garage.databases.get(id).is_none_or(|it| it.sizes.block_refs == 0)
+        };
+        if let Some(why) = &facts.found_blocks
+            && self.change.evidence.is_recovered
+            && running.iter().any(is_unfilled)
+        {
+            self.is_refused = true;
+            return Err(why.clone());
+        }
         rows::check_restarted(facts, &running, &mut self.change)?;
         let evidence = &mut self.change.evidence;
         // A node that dies with the only knowledge of the layout should have no data.
@@ -121,6 +133,12 @@ impl<'a> Run<'a> {
     /// X10: the members have set their layout aside, and the recorded roles are lost.
     fn plan_again(&mut self, members: &[Member]) -> Result<(), String> {
         let running = preconditions::all_running(self.facts, members)?;
+        if let Some((member, _)) = running.iter().find(|(_, id)| self.facts.cluster.has_retired(*id)) {
+            return Err(format!(
+                "{} runs on the disk of an identity that was replaced or removed; see NodeLocalPoolsReady",
+                member.name
+            ));
+        }
         let to = self.change.to;
         if running.len() < to.into() {
             return Err(format!("{} of the {to} members that the factor needs are running", running.len()));

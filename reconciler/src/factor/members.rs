@@ -76,7 +76,9 @@ pub(super) fn connect(facts: &Facts<'_>, members: &[Member], actions: &mut Vec<A
     let has_role = |id: &NodeId| {
         facts.core().is_ok()
             && !facts.cluster.has_removed(*id)
-            && facts.layout().is_none_or(|core| core.layout.roles.contains_key(id))
+            && facts
+                .layout()
+                .map_or(!facts.cluster.has_retired(*id), |core| core.layout.roles.contains_key(id))
     };
     let running =
         members.iter().filter(|member| member.is_closed).filter_map(|member| member.process.as_ref());

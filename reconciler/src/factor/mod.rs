@@ -67,6 +67,10 @@ pub(crate) fn step(facts: &Facts<'_>) -> Decision {
         {
             change.clone()
         }
+        // X8: a revert in Git has restored the request of the change before it.
+        (Some(change), Some(Ok(asked))) if change.phase == Phase::RolledBack && asked.to == change.from => {
+            change.clone()
+        }
         (_, None) => return Decision::default(),
         (_, Some(Err(error))) => return refused(format!("the request cannot be read: {error}")),
         (_, Some(Ok(asked))) => match begin(facts, *asked) {
@@ -125,9 +129,7 @@ fn begin(facts: &Facts<'_>, request: FactorRequest) -> Result<FactorChange, Stri
             why.unwrap_or_else(|| "no member has run yet; set spec.replication.factor without it".to_owned())
         );
     }
-    if !facts.has_disks && facts.running.is_none() {
-        return Ok(at(Phase::Completed, FactorEvidence::default()));
-    }
+    // X10: missing claims do not show that the site is new, so it starts closed.
     let old_copies = Some(fit::acknowledged_copies(cluster, request.from));
     let evidence = FactorEvidence { is_recovered: true, old_copies, ..FactorEvidence::default() };
     // Members that serve clients with the new factor have their metadata.

@@ -2,6 +2,7 @@
 
 use holdfast_crds::factor::{FactorMember, FactorRequest, fit};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::placement::Locations;
 use holdfast_crds::removal::fit::{Disk, Holder};
 
 use super::facts::{Facts, Member};
@@ -57,7 +58,7 @@ pub(super) fn check(
     let planned = planned.collect::<Result<Vec<_>, _>>()?;
     fit::check_members(request, fit::min_zones(cluster), &holders(&planned, |_| None))
         .map_err(Unmet::Refused)?;
-    check_space(facts, core, request, &planned)?;
+    check_space(facts, core, request, members, &planned)?;
     Ok(planned)
 }
 
@@ -108,12 +109,7 @@ fn plan(facts: &Facts<'_>, core: &Core, member: &Member, id: NodeId) -> Result<F
     let database = facts.garage.databases.get(&id);
     let sizes =
         database.ok_or_else(|| Unmet::Waiting(format!("{name} has not reported its database")))?.sizes;
-    let cluster = facts.cluster;
-    if sizes.objects > 0
-        || sizes.block_refs > 0
-        || cluster.has_removed(id)
-        || cluster.replaced_identities().contains(&id)
-    {
+    if sizes.objects > 0 || sizes.block_refs > 0 || facts.cluster.has_retired(id) {
         return Err(Unmet::Refused(format!(
             "{name} has no role, but its disk was used before ({} objects) and could bring deleted objects back; give it empty disks, or \
              remove it",
@@ -156,6 +152,7 @@ fn check_space(
     facts: &Facts<'_>,
     core: &Core,
     request: FactorRequest,
+    members: &[Member],
     planned: &[FactorMember],
 ) -> Result<(), Unmet> {
     let data = holders(planned, |member| {
@@ -169,10 +166,14 @@ fn check_space(
         let stored = if member.is_new { 0 } else { upgrade::largest_snapshot(disk, rows) };
         Some(Disk { stored, available: disk.available, total: disk.total })
     });
-    for (kind, holders) in [("data", data), ("metadata", metadata)] {
+    for (kind, holders, device) in [("data", data, 1), ("metadata", metadata, 0)] {
+        let mut locations = Locations::default();
+        for (member, node) in members.iter().filter_map(|member| Some((member, member.node.as_ref()?))) {
+            locations.insert(member.name.to_string(), node, member.disk_check.devices.map(|all| all[device]));
+        }
         let unmet =
             if holders.iter().all(|holder| holder.disk.is_some()) { Unmet::Refused } else { Unmet::Waiting };
-        fit::check_space(request, kind, &holders).map_err(unmet)?;
+        fit::check_space_at(request, kind, &holders, &locations).map_err(unmet)?;
     }
     Ok(())
 }

@@ -361,7 +361,7 @@ const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
     match cause {
         Cause::DeletedClaim => is_unverified,
         Cause::Missing => true,
-        Cause::Placement | Cause::NodeClosed => false,
+        Cause::DeletedFiles | Cause::Placement | Cause::NodeClosed => false,
     }
 }
 

@@ -24,6 +24,7 @@ use crate::backend;
 pub(crate) use crate::backend::LiveObjects;
 pub use crate::compat::items::looked_at;
 use crate::observe::KubernetesView;
+use crate::site::runtime::disk_check;
 
 pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
 use hold::Annotation;
@@ -269,7 +270,19 @@ fn refill_step(
         return finished(input, previous);
     };
     let facts = refill::read(input, &member, request, previous, facts::allowed(input), now);
-    let step = refill::step(&facts, previous);
+    let mut step = refill::step(&facts, previous);
+    // N150: the replacement ends only once the old disk can no longer start.
+    let ending = previous.filter(|service| service.phase == Phase::RepairingPins);
+    if let Some(old) = ending.and_then(|service| Some(service.replacement.as_ref()?.old_node_id))
+        && input.settings.manage
+        && input.settings.own_image.is_some()
+        && step.service.as_ref().is_some_and(|next| next.phase == Phase::Completed)
+        && let Some(why) = disk_check::admits(old, &input.observation.kubernetes)
+    {
+        let message = format!("the replacement of {member} has not ended, because {why}");
+        step.service = ending.cloned();
+        step.condition = Some(Condition::no(IdentityReplacedReason::RepairingPins, message));
+    }
     ServiceStep {
         service: step.service,
         spent: SpentRequests::default(),

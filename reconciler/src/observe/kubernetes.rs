@@ -33,7 +33,8 @@ pub struct KubernetesView {
     pub stateful_sets: Objects<StatefulSet>,
     /// The PersistentVolumeClaims of its members, by name. An `existingClaim` is here only if it has the cluster's label.
     pub claims: Objects<PersistentVolumeClaim>,
-    /// Why the API server rejects the Pods of a workload, in its own words; by a DaemonSet's name or `StatefulSet/NAME`.
+    /// Why a workload gets no Pod. The API server's words are under a DaemonSet's name or `StatefulSet/NAME`, and another user of a
+    /// member's claims is under `InUse/NAME`.
     pub refused_pods: BTreeMap<String, String>,
     /// Its ConfigMaps, by name.
     pub config_maps: Objects<ConfigMap>,

@@ -89,6 +89,17 @@ pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
     Locality { federated, local: ids(local), remote: ids(remote) }
 }
 
+/// F7: whether a storage node that a GarageCluster has tagged is up, although it is none of this site's. Its tags may be copied from this
+/// site.
+pub(crate) fn runs_elsewhere(core: &super::Core, is_here: impl Fn(&NodeId) -> bool) -> bool {
+    core.layout.roles.iter().any(|(id, role)| {
+        role.is_storage()
+            && role.tags.iter().any(|tag| tag.starts_with(holdfast_crds::names::tag::CLUSTER))
+            && core.nodes.get(id).is_some_and(|node| node.is_up)
+            && !is_here(id)
+    })
+}
+
 /// Locality without Kubernetes: a node is local if it can be queried at its own address (P30).
 pub fn among(layout: &Layout, asked: &BTreeSet<NodeId>) -> Locality {
     let storage = layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| *id);

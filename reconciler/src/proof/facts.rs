@@ -114,6 +114,9 @@ impl<'a> Facts<'a> {
                 gateway: m.gateway,
             })
             .collect();
+        let is_here = |id: &NodeId| site.pods.contains_key(id) || members.iter().any(|it| it.id == Some(*id));
+        let has_other_sites =
+            site.site_role != super::SiteRole::Unset && locality::runs_elsewhere(core, is_here);
         let place = if site.alone {
             locality::among(&core.layout, &members.iter().filter_map(|member| member.id).collect())
         } else {
@@ -123,7 +126,7 @@ impl<'a> Facts<'a> {
                     name: &site.name,
                     namespace: &site.namespace,
                     uid: &site.uid,
-                    has_remote_clusters: site.remote_clusters,
+                    has_remote_clusters: site.remote_clusters || has_other_sites,
                     garage_nodes: &garage_nodes,
                 },
             )

@@ -8743,9 +8743,7 @@ spec:
                       removed.
                     type: string
                   replacedIdentities:
-                    description: |-
-                      Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
-                      automatically.
+                    description: Identities that were replaced. Their disks are outdated, so they do not start, and get no role.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string

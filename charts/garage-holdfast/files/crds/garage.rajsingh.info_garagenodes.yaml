@@ -1201,6 +1201,11 @@ spec:
               hostname:
                 description: The node's host name.
                 type: string
+              identityNode:
+                description: |-
+                  The Kubernetes Node on which the recorded identity last ran. It differs from `kubernetesNode` while the member runs on new disks
+                  elsewhere.
+                type: string
               idlePodUid:
                 description: The UID of a Pod that had not started Garage when the previous process was known to have exited.
                 type: string

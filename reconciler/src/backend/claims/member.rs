@@ -106,6 +106,9 @@ impl MemberBackend for ClaimsMember<'_> {
     }
 
     fn blocked(&self, site: &SiteState<'_>) -> Option<String> {
+        if let Some(why) = super::users::of(site.view, self.garage_node) {
+            return Some(why.clone());
+        }
         site.members.all.get(self.name).filter(|member| member.inactive.is_some() && site.members.stopped)?;
         let collision = site.problems.iter().find(|problem| problem.reason == PoolsReason::IdentityCollision);
         collision.map(|problem| problem.message.clone())

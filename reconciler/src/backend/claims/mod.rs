@@ -19,6 +19,7 @@ pub(crate) mod spec;
 pub(crate) mod switch;
 #[cfg(test)]
 mod tests;
+pub(super) mod users;
 pub(crate) mod volumes;
 pub(crate) mod workloads;
 

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
-use super::{switch, volumes, workloads};
+use super::{switch, users, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::members::identity;
@@ -75,6 +75,7 @@ pub(crate) fn add<'a>(
                 problems.push(problem);
             }
         }
+        note_identity_node(&mut member, view);
         lacks(&mut member, spec, view, now);
         roster.add(member, problems);
     }
@@ -128,6 +129,14 @@ fn own_status(view: &KubernetesView, record: &Record, pod: Option<&Pod>) -> Map<
     let bound = volumes::bound(view, record);
     status.extend((!bound.is_empty()).then(|| ("boundVolumes".to_owned(), json!(bound))));
     status
+}
+
+/// N157: records where the member's identity has run. Until it runs, that is the Node which earlier releases recorded.
+fn note_identity_node(member: &mut Member<'_>, view: &KubernetesView) {
+    let record = member.record.and_then(|record| view.garage_nodes.as_ref()?.get(&record.name));
+    let running = member.identity().and(member.pod).and_then(pods::ran_on);
+    let node = running.or_else(|| record?.identity_node());
+    member.own_status.extend(node.map(|node| ("identityNode".to_owned(), node.into())));
 }
 
 fn stateful_set<'a>(view: &'a KubernetesView, spec: &OnClaims) -> Option<&'a StatefulSet> {
@@ -199,8 +208,10 @@ fn without_garage_node(
         roster.all.values().any(|member| member.recorded.or(member.identity()) == Some(id))
             || records.values().any(|record| record.is_deleted() && record.node_id() == Some(id))
     };
+    // F7: a node that runs elsewhere belongs to another site, whatever its tags say.
+    let is_remote = |id: NodeId| site.is_federated && crate::observe::evaluate::is_up(core, id);
     let unclaimed: Vec<(&NodeId, &Role)> =
-        core.layout.roles.iter().filter(|(id, _)| !is_claimed(**id)).collect();
+        core.layout.roles.iter().filter(|(id, _)| !is_claimed(**id) && !is_remote(**id)).collect();
     if unclaimed.is_empty() {
         return Vec::new();
     }
@@ -239,6 +250,7 @@ fn without_garage_node(
 fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: Timestamp) {
     let member_name = &spec.member_name;
     let cordoned = member.node_name().filter(|_| member.is_cordoned()).map(str::to_owned);
+    let in_use = users::of(view, spec.name()).filter(|_| member.inactive.is_some()).cloned();
     let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
         member.wake_after = startup::grace_left(since, now);
         if member.wake_after.is_some() { before } else { after }
@@ -253,8 +265,11 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
             Some(startup::held(member_name, ended))
         }
         (Some(pod), Some(process)) => startup::unidentified(member_name, pod, process),
-        (None, _) => {
-            Some(match (view.refused_pods.get(&refusal_key(spec.name())), unusable_claim(spec, view)) {
+        (None, _) => Some(
+            match (
+                view.refused_pods.get(&refusal_key(spec.name())),
+                in_use.or_else(|| unusable_claim(spec, view)),
+            ) {
                 (Some(why), _) => {
                     let next = if why.contains("exceeded quota") {
                         "; raise the quota, or lower the resources"
@@ -269,8 +284,8 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                 (None, Some(why)) => unavailable(why),
                 (None, None) if member.has_workload => waits(format!("{member_name} has no Pod yet")),
                 (None, None) => waits(format!("{member_name} waits for its StatefulSet")),
-            })
-        }
+            },
+        ),
         (Some(pod), None) => Some(match pods::node_name(pod) {
             None => {
                 let says = startup::scheduler_says(pod);

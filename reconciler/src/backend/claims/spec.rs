@@ -2,11 +2,11 @@
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::extras;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::node::{GarageNode, GarageNodeSpec};
 use holdfast_crds::spec::PodFields;
 use holdfast_crds::v1beta2::StorageTier;
+use holdfast_crds::{destructive, extras};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -57,7 +57,11 @@ fn member(
     let volumes = volumes.ok();
     let address = own.network.as_ref().and_then(|network| network.rpc_public_addr.clone());
     let public_address = address.filter(|it| !it.is_empty()).map(|it| identity::with_port(site, it));
-    let own_settings = own_settings(own.storage.as_ref());
+    let mut own_settings = own_settings(own.storage.as_ref());
+    if let Some(why) = keep_snapshots_apart(site, volumes.as_ref(), &mut own_settings) {
+        let message = format!("the operator does not apply this setting to {member}: {why}");
+        problems.push(Problem::new(PoolsReason::UnsafeChange, message));
+    }
     let has_image = [&own.image, &own.image_repository].into_iter().flatten().any(|text| !text.is_empty());
     let asked_image = if has_image {
         spec::asked_image(own.image.as_ref(), own.image_repository.as_ref(), settings)
@@ -101,6 +105,21 @@ fn own_settings(storage: Option<&Value>) -> Vec<(&'static str, String)> {
         _ => None,
     };
     SETTINGS.into_iter().filter_map(line).collect()
+}
+
+/// N156: gives a member the default snapshot directory if Garage would delete files of its disks in the one that it asks for. Returns why.
+fn keep_snapshots_apart(
+    site: &Site,
+    volumes: Option<&Volumes>,
+    own: &mut Vec<(&'static str, String)>,
+) -> Option<String> {
+    const KEY: &str = "metadata_snapshots_dir";
+    let (_, value) = own.iter().chain(&site.toml.after_consistency_mode).find(|(key, _)| *key == KEY)?;
+    let directory: String = serde_json::from_str(value).ok()?;
+    let why = destructive::snapshot_directory(&directory, volumes?.data.iter().map(|it| it.mount.as_str()))?;
+    own.retain(|(key, _)| *key != KEY);
+    own.push((KEY, quoted(destructive::DEFAULT_SNAPSHOT_DIRECTORY)));
+    Some(why)
 }
 
 /// Each field of the GarageNode replaces that of the tier whole. Labels and annotations are merged.

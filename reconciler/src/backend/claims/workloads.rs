@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::render::{self, Workload};
 use super::switch::{self, RUNNING};
-use super::{rebuild, retention, source, volumes};
+use super::{rebuild, retention, source, users, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::compare::same_map;
@@ -92,6 +92,7 @@ impl Planner<'_> {
             .filter_map(|it| self.view().claims.get(&it.claim_name(spec.name())));
         let starts = self.may_start
             && !member.held
+            && users::of(self.view(), spec.name()).is_none()
             && claims.into_iter().all(|it| it.metadata.deletion_timestamp.is_none());
         let Some(volumes) = &spec.volumes else {
             step.actions.extend(found.filter(|set| starts && switch::replicas(set) != RUNNING).map(start));

@@ -18,8 +18,9 @@ use crate::garage::Client;
 use crate::garage::ledger::Entry;
 use crate::node_names::Places;
 use crate::observe::{GarageView, NotObserved, Observation};
+use crate::site::members::disk_check::FoundBlocks;
 use crate::site::updates::factor_change::Mode;
-use crate::site::{self, SitePlan, recovery};
+use crate::site::{self, SitePlan};
 use crate::status::Parts;
 use crate::{backend, load, maintenance, operations, proof};
 
@@ -108,8 +109,7 @@ pub(super) fn decide(
         running: pools.running.as_ref().map(|running| running.replication_factor),
         is_managed: pools.rolling.is_some(),
         has_closed_pod: view.pods.iter().any(|pod| site::pods::is_closed(pod)),
-        has_disks: !view.claims.is_empty()
-            || cluster.id().is_some_and(|id| recovery::has_pool_disks(&id, view)),
+        found_blocks: FoundBlocks::read(view).filter(|found| !found.is_accepted).map(|found| found.message()),
         has_own_image: settings.own_image.is_some(),
         proof: state_of(proof),
         copies: &input.memory.factor_copies.now(),

@@ -37,11 +37,20 @@ pub(super) async fn read(shared: &Shared, observation: &Observation, memory: &mu
     if version > memory.ledger_layout {
         (memory.ledger_layout, memory.ledger_due, memory.pool.evidence.ledger) = (version, None, None);
     }
+    // Members without a layout may have new databases.
+    if version.is_some_and(|version| version.0 == 0) {
+        (memory.ledger_layout, memory.pool.evidence.ledger, memory.pool.evidence.oldest_entry) =
+            (version, None, None);
+    }
     if memory.ledger_due.is_none_or(|due| due <= now)
         && let Some(client) = member(shared, observation, memory)
     {
         let ledger = client.ledger().await.map_err(|error| error.to_string());
         memory.ledger_due = Some(now + if ledger.is_ok() { REUSE } else { RETRY });
+        if let Ok(all) = &ledger {
+            let of_members = all.iter().filter(|it| recovery::is_about_members(&it.entry));
+            memory.pool.evidence.oldest_entry = of_members.map(|it| it.created).min();
+        }
         let name = format!("{}/{}", cluster.namespace, cluster.name);
         let is_about_members = |entry: &Entry| entry.cluster == name && recovery::is_about_members(entry);
         let own = ledger.map(|all| all.into_iter().filter(|it| is_about_members(&it.entry)).collect());

@@ -25,6 +25,7 @@ use crate::observe::kubernetes::Stores;
 use crate::{proof, site, spans};
 
 mod content_io;
+mod disk_check_io;
 mod disruption_io;
 mod factor_io;
 mod health_metrics;

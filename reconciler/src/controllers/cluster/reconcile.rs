@@ -14,8 +14,8 @@ use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
-    Error, Shared, content_io, disruption_io, factor_io, health_metrics, ledger_io, maintenance_io,
-    monitoring_io, rebuild_io, removal_io, rollout_io,
+    Error, Shared, content_io, disk_check_io, disruption_io, factor_io, health_metrics, ledger_io,
+    maintenance_io, monitoring_io, rebuild_io, removal_io, rollout_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -326,6 +326,7 @@ async fn perform_actions(
         acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
     }
     if is_stored {
+        disk_check_io::publish(shared, live, pools).await?;
         acted |= factor_io::act(shared, live, &decided.factor, observation, memory, places).await?;
         let clients = || clients(shared, &observation.kubernetes, memory);
         acted |= content_io::act(shared, live, &decided.content, clients, places).await?;

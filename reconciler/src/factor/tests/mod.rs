@@ -350,41 +350,67 @@ fn the_change_is_complete_only_after_a_proof_that_began_when_all_members_served(
 }
 
 #[test]
-fn a_request_in_the_first_manifest_is_resumed_only_on_disks_that_may_need_it() {
-    let created = |has_disks, running| {
+fn a_request_in_the_first_manifest_starts_closed_and_is_resumed_from_what_garage_reports() {
+    let created = |running| {
         let mut world = World::new(1, 3, 3, 3);
-        (world.cluster.status, world.has_disks, world.running) = (None, has_disks, running);
+        (world.cluster.status, world.running) = (None, running);
         let phase = world.says(1).0;
         world.members.iter_mut().for_each(|member| member.is_closed = phase.is_closed());
         (world, phase)
     };
-    let (mut world, phase) = created(false, None);
-    world.is_in_ledger = Some(false);
-    assert!(phase == Phase::Completed && world.after(1).writes_ledger);
     for (is_in_ledger, next) in [(true, Phase::Completed), (false, Phase::Verifying)] {
-        let (mut world, phase) = created(true, Some(3));
+        let (mut world, phase) = created(Some(3));
         assert_eq!((phase, world.record().needed_proof()), (Phase::Verifying, None));
         world.is_in_ledger = Some(is_in_ledger);
         assert_eq!((world.says(1).0, world.record().needed_proof().is_none()), (next, is_in_ledger));
     }
     // The closed Pods of the deleted GarageCluster are still there.
-    let (mut world, _) = created(true, None);
+    let (mut world, _) = created(None);
     (world.cluster.status, world.running) = (None, Some(3));
     assert_eq!(world.says(1).0, Phase::Restarting);
     for (is_in_ledger, next) in
         [(None, Phase::Restarting), (Some(false), Phase::Syncing), (Some(true), Phase::Opening)]
     {
-        let (mut world, phase) = created(true, None);
+        let (mut world, phase) = created(None);
         world.is_in_ledger = is_in_ledger;
         assert_eq!((phase, world.says(1).0), (Phase::Restarting, next));
     }
-    let (mut world, _) = created(true, None);
+    let (mut world, _) = created(None);
     world.set_layout(0, 0);
     world.withdraw(3);
     assert_eq!(world.says(1).0, Phase::Applying);
     for (factor, next) in [(1, Phase::RollingBack), (3, Phase::Opening)] {
-        let (mut world, _) = created(true, None);
+        let (mut world, _) = created(None);
         world.withdraw(factor);
         assert_eq!(world.says(1).0, next);
     }
+}
+
+#[test]
+fn a_revert_to_the_request_of_the_previous_change_rolls_back() {
+    let mut world = World::new(2, 3, 3, 3);
+    world.reach(Phase::Proving);
+    world.withdraw(2);
+    let key = holdfast_crds::names::annotation::cluster::RAISE_FACTOR;
+    world.cluster.metadata.annotations = Some([(key.to_owned(), "1-to-2".to_owned())].into());
+    for _ in 0..2 {
+        assert_eq!(world.after(1).condition.unwrap().reason, Reason::RolledBack);
+    }
+}
+
+#[test]
+fn a_resumed_change_makes_no_layout_for_blocks_that_no_database_knows() {
+    let mut world = World::new(1, 3, 3, 3);
+    (world.cluster.status, world.running) = (None, None);
+    world.says(1);
+    world.set_layout(0, 0);
+    world.found_blocks = Some("blocks were found".to_owned());
+    for member in &mut world.members {
+        (member.is_closed, member.disk_check.blocks_found_at) = (true, Some(world.now));
+    }
+    world.garage.databases.values_mut().for_each(|database| database.sizes.block_refs = 0);
+    let (phase, message) = world.says(1);
+    assert!(phase == Phase::Restarting && message.contains("blocks were found"), "{message}");
+    world.found_blocks = None;
+    assert_eq!(world.says(1).0, Phase::Applying);
 }

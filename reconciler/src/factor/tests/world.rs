@@ -32,7 +32,7 @@ pub(super) struct World {
     pub(super) members: Vec<Member>,
     pub(super) running: Option<i64>,
     pub(super) has_templates: bool,
-    pub(super) has_disks: bool,
+    pub(super) found_blocks: Option<String>,
     /// What the controller remembers of the tables repairs.
     pub(super) repaired: Option<String>,
     pub(super) proof: Proof,
@@ -73,6 +73,8 @@ fn member(n: usize) -> Member {
         changes_version: false,
         role: Ok(role("of the spec")),
         snapshot: Some(snapshot),
+        node: Some(format!("kn-{n}")),
+        disk_check: holdfast_crds::start::Report::default(),
     }
 }
 
@@ -166,7 +168,7 @@ impl World {
             members: (0..all).map(member).collect(),
             running: Some(from.into()),
             has_templates: true,
-            has_disks: true,
+            found_blocks: None,
             repaired: None,
             proof: Proof::default(),
             copies: BTreeMap::new(),
@@ -225,7 +227,7 @@ impl World {
             running: self.running,
             is_managed: true,
             has_closed_pod: self.members.iter().any(|member| member.is_closed),
-            has_disks: self.has_disks,
+            found_blocks: self.found_blocks.clone(),
             repaired: self.repaired.as_deref(),
             has_own_image: true,
             proof: self.proof.clone(),

@@ -2,6 +2,7 @@
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
+use holdfast_crds::placement;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use kube::ResourceExt as _;
@@ -9,7 +10,7 @@ use kube::ResourceExt as _;
 use super::{Check, Facts, NewProcess, Pins, Successor, Waits};
 use crate::backend::{self, LiveObjects, SiteState, Succession};
 use crate::maintenance::member::{self, Input};
-use crate::observe::evaluate;
+use crate::observe::{KubernetesView, evaluate};
 use crate::operations;
 use crate::site::members::member::Member;
 
@@ -112,13 +113,18 @@ fn of_member(
     let Some(member) = state.members.all.get(who) else { return };
     let live = input.live.filter(|live| live.pair == *who);
     let kubernetes = &input.observation.kubernetes;
-    let mut replaced = kubernetes.cluster.replaced_identities();
-    let removed = kubernetes.cluster.member_removal().into_iter().flat_map(|record| &record.removed);
-    replaced.extend(removed.filter_map(|member| member.node_id));
+    let has_begun = previous.is_some_and(NodeLocalService::moves_identity);
     facts.process = if live.is_none() && facts.successor.is_some() {
         Err(format!("{who} will replace it, and the operator checks that member next"))
     } else {
-        proven(state, member, live).and_then(|process| has_no_past(member, process, &replaced))
+        let process =
+            proven(state, member, live).and_then(|process| has_no_past(member, process, kubernetes));
+        process.and_then(|process| {
+            let has_role =
+                facts.garage.core.as_ref().is_ok_and(|core| core.layout.roles.contains_key(&process.id));
+            let occupied = shares_a_node(member, &facts.pair, kubernetes).filter(|_| !has_begun && !has_role);
+            occupied.map_or(Ok(process), Err)
+        })
     };
     facts.pod_uid = member.process.as_ref().map(|process| process.incarnation.pod_uid.clone());
     facts.rpc_tag = member.public_address.as_ref().map(|address| format!("{}{address}", tag::RPC_ADDRESS));
@@ -141,11 +147,22 @@ fn of_member(
 }
 
 /// Refuses a replaced identity, because its disk has no record of what was deleted since.
-fn has_no_past(member: &Member<'_>, process: NewProcess, replaced: &[NodeId]) -> Result<NewProcess, String> {
-    if replaced.contains(&process.id) {
+fn has_no_past(
+    member: &Member<'_>,
+    process: NewProcess,
+    view: &KubernetesView,
+) -> Result<NewProcess, String> {
+    if view.cluster.has_retired(process.id) {
         return Err((member.profile.replaced_identity)(&member.name, process.id));
     }
     Ok(process)
+}
+
+/// N157: why the role of `replaced` does not go to the Node on which `member` runs.
+fn shares_a_node(member: &Member<'_>, replaced: &MemberName, view: &KubernetesView) -> Option<String> {
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
+    let (node, occupied) = (member.node_name()?, placement::occupied_nodes(&view.cluster, nodes, replaced));
+    Some(format!("its new disks are on an occupied Node: {}", placement::sharing(node, occupied.get(node)?)))
 }
 
 /// R8: the member's exact Pod, of the current template and running, whose own Admin API answered.

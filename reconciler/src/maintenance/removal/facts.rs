@@ -77,6 +77,10 @@ pub(super) fn read<'a>(
         factor: fit::factor(cluster),
         min_zones: record.min_zones,
         disks: disks.collect(),
+        machines: nodes
+            .iter()
+            .filter_map(|node| Some((node.node_id()?, node.last_node()?.to_owned())))
+            .collect(),
         others: others
             .iter()
             .filter(|node| node.member().is_some())

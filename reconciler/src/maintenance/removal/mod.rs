@@ -65,6 +65,8 @@ struct Facts<'a> {
     min_zones: Option<i32>,
     /// The data disks that Garage reports.
     disks: BTreeMap<NodeId, Disk>,
+    /// The Node of each member.
+    machines: BTreeMap<NodeId, String>,
     /// The identities of the other members.
     others: BTreeSet<NodeId>,
     /// The nodes whose metadata may be lost.

@@ -111,7 +111,12 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
     let Some(leaving) = holder(id) else { return Ok(()) };
     let rest: Vec<NodeId> = evaluate::storage_nodes(core).filter(|other| *other != id).collect();
     let holders: Vec<Holder> = rest.iter().copied().filter_map(holder).collect();
-    fit::check(facts.factor, facts.min_zones, &leaving, &holders).map_err(|why| (Reason::Refused, why))?;
+    let mut locations = holdfast_crds::placement::Locations::default();
+    for (id, node) in &facts.machines {
+        locations.insert(format!("node {}", id.short()), node, None);
+    }
+    fit::check_at(facts.factor, facts.min_zones, &leaving, &holders, &locations)
+        .map_err(|why| (Reason::Refused, why))?;
     for other in rest {
         if let Some(evaluate::Room::None(disk)) = core.nodes.get(&other).map(evaluate::room) {
             return Err((

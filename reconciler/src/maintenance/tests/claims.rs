@@ -1,7 +1,9 @@
 //! What is particular to the hold of a member on claims.
 
-use holdfast_crds::conditions::ConditionType::NodeLocalOutOfService;
-use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::conditions::ConditionType::{NodeLocalIdentityReplaced, NodeLocalOutOfService};
+use holdfast_crds::names::annotation::cluster::{
+    ACKNOWLEDGE_UNVERIFIED, ALLOW_START, OUT_OF_SERVICE, REPLACE_IDENTITY, SHARE_NODE,
+};
 use holdfast_crds::status::ServicePhase as Phase;
 use serde_json::json;
 
@@ -243,4 +245,47 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_
     suspend(&mut world, false);
     turns(&mut world, 3);
     assert_eq!(hold_unverified(&mut world).0, "TerminationUnconfirmed");
+}
+
+#[test]
+fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
+    let mut world = World::on(Backend::Claims);
+    world.kube.settings.own_image = Some("registry.example/garage-holdfast:0.1.0".to_owned());
+    world.annotate(ALLOW_START, Some(&old().to_string()));
+    world.turn_to(Phase::RepairingPins);
+    turns(&mut world, 10);
+    let (reason, message) = world.reported(NodeLocalIdentityReplaced);
+    assert!(reason == "RepairingPins" && message.contains("allow-start names its old identity"), "{message}");
+    world.annotate(ALLOW_START, None);
+    world.turn_to(Phase::Completed);
+    let list =
+        world.kube.get(Kind::ConfigMap, "site-a-disk-check").unwrap()["data"]["list.json"].as_str().unwrap();
+    let list: holdfast_crds::start::List = serde_json::from_str(list).unwrap();
+    assert_eq!((list.retired, list.allowed.len()), ([old()].into(), 0));
+}
+
+#[test]
+fn a_new_identity_on_the_node_of_another_member_gets_its_role_only_after_a_confirmation() {
+    let mut world = World::on(Backend::Claims);
+    world.turn_to(Phase::OutOfService);
+    // It was on a fourth Node, and the records have another member where its new volumes land.
+    world.kube.edit(Kind::GarageNode, MEMBER, |node| node["status"]["identityNode"] = json!("kn-4"));
+    for _ in 0..20 {
+        world.kube.edit(Kind::GarageNode, "site-a-storage-0", |node| {
+            node["status"]["identityNode"] = json!(SERVICED)
+        });
+        world.turn();
+    }
+    let (reason, message) = world.reported(NodeLocalIdentityReplaced);
+    assert!(
+        reason == "WaitingForNewProcess" && message.contains("site-a-storage-0 runs on Node kn-3"),
+        "{message}"
+    );
+    world.annotate(SHARE_NODE, Some(SERVICED));
+    world
+        .kube
+        .edit(Kind::GarageNode, "site-a-storage-0", |node| node["status"]["identityNode"] = json!(SERVICED));
+    world.turn();
+    assert_ne!(world.reported(NodeLocalIdentityReplaced).0, "WaitingForNewProcess");
+    world.turn_to(Phase::Completed);
 }

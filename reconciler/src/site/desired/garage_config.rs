@@ -2,12 +2,14 @@
 
 use std::net::SocketAddr;
 
+use holdfast_crds::destructive::{self, DEFAULT_SNAPSHOT_DIRECTORY};
+use holdfast_crds::names::DiskLayout;
 use holdfast_crds::snapshots;
 use holdfast_crds::spec::{DatabaseEngine, SecretKeyRef};
 use holdfast_crds::units::{DurationText, Quantity};
 use holdfast_crds::v1beta2::GarageClusterSpec;
 
-use super::model::{Ports, TomlInput};
+use super::model::{Pool, Ports, TomlInput};
 use super::toml::quoted;
 
 /// Why the spec cannot be rendered.
@@ -259,4 +261,33 @@ pub(super) fn read(
         web: web_bind.map(|(_, port)| port),
     };
     Ok((ports, toml))
+}
+
+/// N156: removes the lines with which Garage would destroy data, so that it uses its defaults. Returns why. The error is a data path of a
+/// pool on which even the default would.
+pub(super) fn omit_destructive(
+    toml: &mut TomlInput,
+    spec: &GarageClusterSpec,
+    pools: &[Pool],
+) -> Result<Vec<String>, Invalid> {
+    let paths = pools.iter().flat_map(|pool| pool.disks.data_paths()).map(|path| path.path.as_str());
+    let harm = |directory: &str| {
+        destructive::snapshot_directory(directory, paths.clone().chain([DiskLayout::DATA_PATH]))
+    };
+    let directory =
+        spec.storage.as_ref().and_then(|it| it.metadata_snapshots_dir.as_deref()).filter(|it| !it.is_empty());
+    let of_directory = directory.and_then(harm);
+    if let Some(why) =
+        harm(DEFAULT_SNAPSHOT_DIRECTORY).filter(|_| directory.is_none() || of_directory.is_some())
+    {
+        return Err(why);
+    }
+    let size = spec.blocks.as_ref().and_then(|blocks| blocks.size.as_ref()?.bytes().ok());
+    let omit = |(key, why): (&str, Option<String>)| {
+        toml.after_consistency_mode.retain(|(have, _)| why.is_none() || *have != key);
+        why
+    };
+    let found =
+        [("metadata_snapshots_dir", of_directory), ("block_size", size.and_then(destructive::block_size))];
+    Ok(found.into_iter().filter_map(omit).collect())
 }

@@ -61,6 +61,10 @@ pub struct Site {
     pub(crate) claims: Vec<OnClaims>,
     /// What another operator would have to run, such as a gateway tier.
     pub not_managed: Vec<&'static str>,
+    /// The spec gives it a role in a federation, or names other sites.
+    pub(crate) is_federated: bool,
+    /// The settings of the spec that would destroy data and are not rendered, each with the next step.
+    pub(crate) destructive: Vec<String>,
     /// `replication.factor`.
     pub factor: usize,
     /// `spec.zone`, else `default`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::extras;
-use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{clean_path, tag};
 use holdfast_crds::spec::{LayoutPolicy, PodFields, SecretKeyRef, SiteRole, UpdateStrategyType};
 use holdfast_crds::status::ServicePhase;
@@ -68,14 +68,15 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Why another site of a federation decides about the layout, and not this one; `None`: this one does.
-    pub(crate) fn layout_is_elsewhere(&self) -> Option<&'static str> {
+    /// `has_other_sites`: the layout shows the federation.
+    pub(crate) fn layout_is_elsewhere(&self, has_other_sites: bool) -> Option<&'static str> {
         let spec = &self.cluster.spec;
         match spec.site_role() {
             Some(SiteRole::Writer) => None,
             Some(SiteRole::Follower) => {
                 Some("this site is a Follower: assign their roles on the Writer site")
             }
-            None if spec.remote_clusters.is_empty() => None,
+            None if spec.remote_clusters.is_empty() && !has_other_sites => None,
             None => Some(
                 "no site of this federation is known to manage the layout: set \
                  spec.layoutManagement.siteRole, with Writer on exactly one site",
@@ -96,11 +97,6 @@ impl<'a> ClusterView<'a> {
         // A request that still waits for its gate has changed nothing yet.
         let service = self.cluster.service().filter(|service| service.is_under_way())?;
         Some(if service.is_hold() { "a hold" } else { "a replacement" })
-    }
-
-    /// Whether the role of this identity went to a member on another Node, or was removed.
-    pub(crate) fn gave_its_role_away(&self, id: NodeId) -> bool {
-        self.cluster.replaced_identities().contains(&id) || self.cluster.has_removed(id)
     }
 
     /// The member that returns from a hold just now.
@@ -136,7 +132,7 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
     if spec.gateway.is_some() {
         not_managed.push("the gateway tier (spec.gateway)");
     }
-    let (ports, toml) = garage_config::read(spec, &id.name, &id.namespace).map_err(invalid)?;
+    let (ports, mut toml) = garage_config::read(spec, &id.name, &id.namespace).map_err(invalid)?;
     let logging = spec.logging.clone().unwrap_or_default();
     let image = asked_image(spec.image.as_ref(), spec.image_repository.as_ref(), settings);
     let pools = spec
@@ -144,7 +140,10 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         .iter()
         .map(|declared| pool(declared, image.as_str()))
         .collect::<Result<Vec<_>, _>>()?;
+    let destructive = garage_config::omit_destructive(&mut toml, spec, &pools).map_err(invalid)?;
     Ok(Site {
+        is_federated: spec.site_role().is_some() || !spec.remote_clusters.is_empty(),
+        destructive,
         generation: cluster.cluster.metadata.generation.unwrap_or_default(),
         pools,
         claims: Vec::new(),

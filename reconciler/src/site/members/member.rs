@@ -9,9 +9,9 @@ use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Map, Value};
 
-use super::identity;
 use super::obstacle::{Cause, Obstacle};
 use super::record::Record;
+use super::{disk_check, identity};
 use crate::observe::Role;
 use crate::observe::kubernetes::{container_port, ready_condition};
 use crate::site::desired::model::Site;
@@ -118,7 +118,12 @@ pub struct Process {
 impl Process {
     pub(crate) fn read(site: &Site, pod: &Pod, input: &Input<'_>) -> Option<Self> {
         let incarnation = identity::incarnation(pod)?;
-        let id = input.memory.identities.get(&incarnation).copied();
+        let id = input
+            .memory
+            .identities
+            .get(&incarnation)
+            .copied()
+            .filter(|_| !disk_check::is_provisional(pod, input));
         let rpc = SocketAddr::new(incarnation.address, container_port(pod, "rpc").unwrap_or(site.ports.rpc));
         let admin =
             SocketAddr::new(incarnation.address, container_port(pod, "admin").unwrap_or(site.ports.admin));

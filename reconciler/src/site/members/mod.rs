@@ -1,5 +1,6 @@
 //! The members of a site: their records, identities and processes, and whether they would start again.
 
+pub(crate) mod disk_check;
 pub mod identity;
 pub(crate) mod last_run;
 pub(crate) mod member;

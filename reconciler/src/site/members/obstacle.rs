@@ -13,6 +13,8 @@ pub struct Obstacle {
 pub(crate) enum Cause {
     /// Kubernetes deletes a claim as soon as the Pod ends.
     DeletedClaim,
+    /// Garage may have deleted files that only its running process still has open.
+    DeletedFiles,
     /// Something that a new Pod needs is missing.
     Missing,
     /// The scheduling rules of a new Pod exclude its Node. Holding the member is a way to move it.

@@ -6,10 +6,12 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::ResourceExt as _;
 
+use super::disk_check;
 use super::member::{Process, Profile};
 use crate::garage::Version;
 use crate::site::pods::garage_image;
 use crate::site::problem::Problem;
+use crate::site::render::disk_check::CHECK_DISKS;
 use crate::site::render::pod::POSTPONE_LIFECYCLE;
 
 /// How long a Pod may wait for its volumes before they are named as the cause.
@@ -74,9 +76,13 @@ pub(crate) enum NotRunning {
 /// Reports a Node that cannot pull the operator's image, which every new Pod of a pool runs first (N23).
 fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
     let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
-    let ours = inits.iter().find(|init| init.name == POSTPONE_LIFECYCLE)?;
-    let reason = ours.state.as_ref()?.waiting.as_ref()?.reason.as_deref()?;
-    reason.contains("Image").then(|| {
+    let mut ours =
+        inits.iter().filter(|init| [CHECK_DISKS, POSTPONE_LIFECYCLE].contains(&init.name.as_str()));
+    let found = ours.find_map(|init| {
+        let reason = init.state.as_ref()?.waiting.as_ref()?.reason.as_deref()?;
+        reason.contains("Image").then_some((init, reason))
+    });
+    found.map(|(ours, reason)| {
         Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
@@ -116,7 +122,8 @@ fn not_created(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
 
 /// Reads the status of a Pod that is scheduled on `node` and does not run Garage.
 pub(crate) fn not_running(member: &MemberName, profile: &Profile, node: &str, pod: &Pod) -> NotRunning {
-    if let Some(problem) = without_own_image(member, node, pod).or_else(|| not_created(member, node, pod)) {
+    let known = disk_check::refusal(member, node, pod).or_else(|| without_own_image(member, node, pod));
+    if let Some(problem) = known.or_else(|| not_created(member, node, pod)) {
         return NotRunning::Known(problem);
     }
     let status = pod.status.as_ref();

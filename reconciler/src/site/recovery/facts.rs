@@ -24,6 +24,8 @@ pub(super) enum Statement {
     Removed(String, Time),
     /// Its role went to another identity.
     Replaced,
+    /// An administrator gave up the blocks that it found beside its empty metadata.
+    LossAccepted,
 }
 
 impl Fact {
@@ -33,6 +35,7 @@ impl Fact {
             Statement::Member(name) => ("member", format!("{uid} {name}")),
             Statement::Removed(name, at) => ("removed", format!("{uid} {name} {at}")),
             Statement::Replaced => ("replaced", uid.clone()),
+            Statement::LossAccepted => ("loss-accepted", uid.clone()),
         };
         Entry { cluster: name_of(cluster), kind: kind.to_owned(), subject: self.id.to_string(), value }
     }
@@ -45,6 +48,7 @@ impl Fact {
             "member" => Statement::Member(words.next()?),
             "removed" => Statement::Removed(words.next()?, Time::new(words.next()?.parse().ok()?)),
             "replaced" => Statement::Replaced,
+            "loss-accepted" => Statement::LossAccepted,
             _ => return None,
         };
         Some(Self { id: entry.subject.parse().ok()?, uid, statement })

@@ -3,6 +3,7 @@
 //! There are two copies. The ledger in Garage survives the loss of Kubernetes, but can be read only once members run. A ConfigMap
 //! without an owner can be read before any member starts, but survives only as long as its namespace or a backup of it.
 
+mod blocks;
 mod facts;
 mod saved;
 #[cfg(test)]
@@ -15,24 +16,29 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, tag};
 use holdfast_crds::removal::{MAX_REMOVED, RemovedMember};
+use holdfast_crds::status::ServicePhase;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::blocks::Unaccounted;
 pub(crate) use self::facts::is_about_members;
 use self::facts::{Fact, Statement};
 pub(crate) use self::saved::has_pool_disks;
 use super::desired::model::Site;
-use super::members::identity;
 use super::members::member::Roster;
+use super::members::{disk_check, identity};
 use super::problem::Problem;
 use super::{Input, SitePlan, pods};
 use crate::garage::ledger::{Entry, Stored};
-use crate::observe::{Core, KubernetesView, Role};
+use crate::observe::{Core, KubernetesView, Role, locality};
 
 /// What the operator has read from Garage about the site's past.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// The entries of the ledger, or why they could not be read. `None` until a member could be asked.
     pub(crate) ledger: Option<Result<Vec<Stored>, String>>,
+    /// When the oldest entry about the members of any site was written.
+    pub(crate) oldest_entry: Option<Timestamp>,
     /// For each running identity without a role that was asked: whether its own, older layout still gives it one.
     pub(crate) missed_removal: BTreeMap<NodeId, bool>,
 }
@@ -52,9 +58,15 @@ pub struct Past {
 impl Past {
     fn in_status(view: &KubernetesView) -> Self {
         let cluster = &view.cluster;
+        let mut replaced_identities = cluster.replaced_identities();
+        replaced_identities.retain(|id| !is_in_layout_on_record(*id, view));
+        // N150: the list has the old identity before its replacement ends.
+        let ending = cluster.service().filter(|service| service.phase == ServicePhase::RepairingPins);
+        let old = ending.and_then(|service| Some(service.replacement.as_ref()?.old_node_id));
+        replaced_identities.extend(old.filter(|id| !replaced_identities.contains(id)));
         Self {
             removed: cluster.member_removal().map(|record| record.removed.clone()).unwrap_or_default(),
-            replaced_identities: cluster.replaced_identities(),
+            replaced_identities,
             group_members: cluster.status.as_ref().map(|it| it.group_members.clone()).unwrap_or_default(),
         }
     }
@@ -66,6 +78,27 @@ impl Past {
     fn knows(&self, id: NodeId) -> bool {
         self.replaced_identities.contains(&id) || self.removed.iter().any(|it| it.node_id == Some(id))
     }
+}
+
+/// The identities that must not start.
+pub(crate) fn retired(view: &KubernetesView) -> BTreeSet<NodeId> {
+    let past = Past::in_status(view);
+    past.removed.iter().filter_map(|it| it.node_id).chain(past.replaced_identities).collect()
+}
+
+/// F7: whether the layout shows another site, by its tags or by a node that runs elsewhere.
+pub(crate) fn has_other_sites(cluster: &ClusterId, core: &Core, input: &Input<'_>) -> bool {
+    let (here, lineage) = (all_identities(input), Lineage::read(cluster, input));
+    let is_foreign = |(id, role): (&NodeId, &Role)| {
+        role.is_storage() && !here.contains(id) && uid_of(role).is_some() && !lineage.has(role)
+    };
+    core.layout.roles.iter().any(is_foreign) || locality::runs_elsewhere(core, |id| here.contains(id))
+}
+
+/// The identities that run in the site's Pods, or that any of its GarageNodes has.
+fn all_identities(input: &Input<'_>) -> BTreeSet<NodeId> {
+    let nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    input.memory.identities.values().copied().chain(nodes.filter_map(|node| node.node_id())).collect()
 }
 
 /// The UIDs that the site's GarageCluster has had (N121). Another site of a federation can have the same namespace and name.
@@ -162,6 +195,8 @@ pub(crate) struct Recovery<'a> {
     /// The ConfigMap is that of an earlier site whose disks are gone.
     is_obsolete: bool,
     is_recreated: bool,
+    /// Blocks that were found beside empty metadata.
+    unaccounted: Option<Unaccounted>,
 }
 
 impl<'a> Recovery<'a> {
@@ -177,7 +212,17 @@ impl<'a> Recovery<'a> {
             lacking = lacking_of_garage(&lineage, &known, core, input);
         }
         let is_recreated = core.is_some_and(|core| lineage.is_recreated(core));
-        Self { lineage, lacking, is_obsolete, is_recreated }
+        let unaccounted = Unaccounted::read(cluster, view, input.memory);
+        Self { lineage, lacking, is_obsolete, is_recreated, unaccounted }
+    }
+
+    /// N151: why the site may be one that has lost its metadata.
+    pub(crate) fn lost_metadata(&self, input: &Input<'_>) -> Option<Problem> {
+        let why = match &self.unaccounted {
+            Some(Unaccounted::Unconfirmed(why)) => why.clone(),
+            _ => disk_check::before_first_layout(input)?.message(),
+        };
+        Some(Problem::new(PoolsReason::BlocksWithoutMetadata, why))
     }
 
     /// Why no member may be started and the layout may not be changed in this reconcile.
@@ -203,14 +248,13 @@ impl<'a> Recovery<'a> {
     pub(crate) fn may_connect(&self, id: NodeId, core: &Core, input: &Input<'_>) -> bool {
         let cluster = &input.observation.kubernetes.cluster;
         if core.layout.roles.contains_key(&id) {
-            return !cluster.has_removed(id);
+            return !(cluster.has_removed(id) && cluster.has_retired(id));
         }
         let is_cleared =
             || self.doubt(input).is_none() && input.memory.evidence.missed_removal.get(&id) == Some(&false);
-        !cluster.has_removed(id)
-            && !cluster.replaced_identities().contains(&id)
+        !cluster.has_retired(id)
             && self.lacking.is_empty()
-            && (!self.is_recreated || is_cleared())
+            && (!self.is_recreated || is_cleared() || cluster.allowed_starts().contains(&id.to_string()))
     }
 
     /// Adds what the status lacks to it. Once it lacks nothing, brings both copies up to date.
@@ -226,7 +270,12 @@ impl<'a> Recovery<'a> {
             && !members.stopped
             && core.health.storage_nodes_up * 2 > core.health.storage_nodes
         {
-            step.ledger = unwritten(&self.lineage, &past, members, core);
+            // An entry would make the database seem older than the blocks that a later member finds.
+            step.ledger = match &self.unaccounted {
+                None => unwritten(&self.lineage, &past, members, core),
+                Some(Unaccounted::Confirmed(entries)) => entries.clone(),
+                Some(_) => Vec::new(),
+            };
         }
     }
 }
@@ -255,16 +304,26 @@ fn lacking_of_garage(lineage: &Lineage<'_>, known: &Past, core: &Core, input: &I
         }
     }
     let members = lineage.members();
-    let has_role =
-        |name: &str| members.iter().any(|(id, (it, _))| *it == name && core.layout.roles.contains_key(id));
-    let superseded =
-        members.iter().filter(|(_, (name, fact))| fact.uid != lineage.cluster.uid && has_role(name));
+    // Under this UID, an old disk that answers first must not make its successor seem outdated.
+    let position = |fact: &Fact| lineage.facts.iter().position(|other| std::ptr::eq(other, fact));
+    let follows = |later: &Fact, fact: &Fact| {
+        fact.uid != lineage.cluster.uid || has_quorum(core) && position(later) > position(fact)
+    };
+    let superseded = members.iter().filter(|(id, (name, fact))| {
+        is_out(id)
+            && !known.knows(**id)
+            && members.iter().any(|(id, (it, later))| it == name && !is_out(id) && follows(later, fact))
+    });
     let replaced =
         lineage.facts.iter().filter(|fact| fact.statement == Statement::Replaced).map(|fact| fact.id);
     let asked = input.memory.evidence.missed_removal.iter().filter(|_| lineage.is_recreated(core));
     let unaware = asked.filter(|(_, missed)| **missed).map(|(id, _)| *id);
     for id in replaced.chain(superseded.map(|(id, _)| *id)).chain(unaware).chain(undecided) {
-        if is_out(&id) && !known.knows(id) && !lacking.knows(id) && !is_in_layout_on_record(id, input) {
+        if is_out(&id)
+            && !known.knows(id)
+            && !lacking.knows(id)
+            && !is_in_layout_on_record(id, &input.observation.kubernetes)
+        {
             lacking.replaced_identities.push(id);
         }
     }
@@ -298,8 +357,8 @@ fn holder(
 }
 
 /// The status forgets a replaced identity that a GarageNode shows in the layout, so adding it would have no effect.
-fn is_in_layout_on_record(id: NodeId, input: &Input<'_>) -> bool {
-    let mut nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+fn is_in_layout_on_record(id: NodeId, view: &KubernetesView) -> bool {
+    let mut nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     nodes
         .any(|node| node.node_id() == Some(id) && node.status.as_ref().is_some_and(|status| status.in_layout))
 }

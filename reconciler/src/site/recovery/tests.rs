@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod disk_check;
+
 use std::collections::BTreeSet;
 
 use holdfast_crds::ids::NodeId;

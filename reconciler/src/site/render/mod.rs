@@ -1,6 +1,7 @@
 //! Renders a site's objects exactly as garage-operator does, so that a site can move between the two operators (N2).
 
 pub mod config;
+pub(crate) mod disk_check;
 pub mod engine;
 pub mod garage_toml;
 pub mod labels;

@@ -5,7 +5,7 @@ use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
 use super::config::{KEY, MemberConfig};
-use super::{engine, labels};
+use super::{disk_check, engine, labels};
 use crate::site::desired::model::{Launch, LayoutSwitch, PodTemplate, Site};
 
 /// One file of a Secret in a Pod.
@@ -82,7 +82,11 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
         user.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
     annotations.insert(annotation::workload::CONFIG_HASH.into(), parts.config.hash.clone().into());
     annotations.insert(annotation::workload::POD_SPEC_HASH.into(), hash(&spec).into());
-    // It comes after the hash, so that no Pod becomes outdated when it is added or removed.
+    // These come after the hash, so that no Pod becomes outdated when one is added or removed.
+    if let Some(image) = &site.own_image {
+        // A refusal can last for days, so the lifecycle worker is postponed afterwards.
+        disk_check::add(&mut spec, site, user.init_containers.len(), postpone_lifecycle(site, user, image));
+    }
     if let Some(chooser) = &site.engine_chooser {
         engine::add(&mut spec, chooser, postpone_lifecycle(site, user, &chooser.image));
     }

@@ -13,7 +13,7 @@ pub const SERVES: &str = "true";
 /// How the client Service selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Selection {
-    /// By the label too. While no Pod has it, as in a new site and after an upgrade, every Pod is an endpoint.
+    /// By the label too. While no Pod has it and every member has a role, as after an upgrade, every Pod is an endpoint.
     pub by_label: bool,
     /// Also Pods that Kubernetes does not call ready: the last endpoint stays.
     pub not_ready: bool,

@@ -10,6 +10,7 @@ use jiff::SignedDuration;
 
 use crate::observe::{GarageView, evaluate};
 use crate::site::desired::spec::ClusterView;
+use crate::site::members::disk_check;
 use crate::site::members::member::{Member, Roster, list};
 use crate::site::members::record::Record;
 use crate::site::problem::{Condition, Problem};
@@ -23,6 +24,8 @@ const NAMED: usize = 4;
 const ORDER: &[PoolsReason] = &[
     PoolsReason::Suspended,
     PoolsReason::MemberFails,
+    PoolsReason::BlocksWithoutMetadata,
+    PoolsReason::DiskRefused,
     PoolsReason::ConfigurationInvalid,
     PoolsReason::IdentityCollision,
     PoolsReason::RecordDamaged,
@@ -220,6 +223,9 @@ pub(crate) fn waiting(
             ));
             continue;
         }
+        if member.pod.is_some_and(|pod| disk_check::is_provisional(pod, input)) {
+            continue;
+        }
         if let Some(problem) = different_identity(member, input) {
             problems.push(problem);
         } else if let Some(problem) = member.hindrance() {
@@ -273,6 +279,15 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
             PoolsReason::WaitingForReplacement,
             format!("the identity of {} is being replaced", member.name),
         ));
+    }
+    if input.observation.kubernetes.cluster.has_retired(actual) {
+        let message = format!(
+            "{} runs on the disk of an identity that was replaced or removed ({}), which can bring deleted objects back. It gets no \
+             role. Hold the member, and put its current disk back",
+            member.name,
+            actual.short()
+        );
+        return Some(Problem::new(PoolsReason::DiskRefused, message));
     }
     Some(Problem::new(
         PoolsReason::WaitingForReplacement,

@@ -110,7 +110,8 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     status.insert("layoutVersion".into(), core.layout.version.0.into());
     if let Some(role) = role {
         status.insert("zone".into(), role.zone.clone().into());
-        status.insert("tags".into(), json!(role.tags));
+        // An empty list is read back as a missing field.
+        status.insert("tags".into(), json!(Some(&role.tags).filter(|tags| !tags.is_empty())));
     }
     if let Some(process) = member.process.as_ref().filter(|_| id.is_some()) {
         status.insert("address".into(), process.rpc.to_string().into());

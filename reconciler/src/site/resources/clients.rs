@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::conditions::{NodeReadyReason, PoolsReason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
+use holdfast_crds::node::GarageNodeStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -46,7 +47,25 @@ pub struct Streak {
 /// How the client Service selects among the Pods as they are.
 pub fn selection(kubernetes: &KubernetesView) -> Selection {
     let sent_to: Vec<&Pod> = kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_sent_to(pod)).collect();
-    Selection { by_label: !sent_to.is_empty(), not_ready: !sent_to.into_iter().any(is_ready) }
+    let by_label = !sent_to.is_empty() || has_member_without_role(kubernetes);
+    Selection { by_label, not_ready: !sent_to.into_iter().any(is_ready) }
+}
+
+/// N155: whether a Service without the label could reach a member that has no role, and so answers 403 to every key.
+fn has_member_without_role(kubernetes: &KubernetesView) -> bool {
+    let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let has_role = |status: &GarageNodeStatus| {
+        let has_other_identity =
+            status.conditions.iter().any(|it| it.reason == NodeReadyReason::ReconcileFailed.as_str());
+        status.in_layout && !has_other_identity
+    };
+    let with_role: BTreeSet<MemberName> = nodes
+        .filter(|node| node.status.as_ref().is_some_and(has_role))
+        .filter_map(|node| node.member())
+        .collect();
+    let members = kubernetes.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    with_role.is_empty()
+        || members.filter_map(|pod| pods::member_of(pod)).any(|member| !with_role.contains(&member))
 }
 
 /// Whether clients are sent to the Pod.

@@ -88,6 +88,9 @@ pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart
 /// introduced, because it would send its outdated tables to the others (D11).
 fn process<'a>(member: &'a Member<'_>, input: &Input<'_>) -> Option<(&'a Process, Peer)> {
     let process = member.process.as_ref()?;
-    let id = process.id.filter(|id| !input.observation.kubernetes.cluster.has_removed(*id))?;
+    let cluster = &input.observation.kubernetes.cluster;
+    let id = process
+        .id
+        .filter(|id| !cluster.has_removed(*id) || cluster.allowed_starts().contains(&id.to_string()))?;
     Some((process, Peer { id, address: process.rpc }))
 }

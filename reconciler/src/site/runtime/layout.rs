@@ -10,12 +10,12 @@ use holdfast_crds::names::tag;
 
 use crate::act::{Action, same_change};
 use crate::observe::{Core, Role, StagedChange, evaluate};
-use crate::site::Input;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::removed;
 use crate::site::problem::Problem;
+use crate::site::{Input, recovery};
 
 /// Whether a role is what it should be. Tags are a multiset; an `rpc-address:` that we would not write is
 /// tolerated, a role that lacks only the uid tag is left as it is, and old roles may carry the bare
@@ -68,7 +68,7 @@ pub(crate) fn plan(
     let mut ours: Vec<(&Member<'_>, StagedChange)> = Vec::new();
     for member in members.all.values().filter(|member| !member.skipped) {
         let Some(id) = member.identity() else { continue };
-        if cluster.gave_its_role_away(id) && !core.layout.roles.contains_key(&id) {
+        if input.observation.kubernetes.cluster.has_retired(id) && !core.layout.roles.contains_key(&id) {
             let why = (member.profile.replaced_identity)(&member.name, id);
             problems.push(Problem::new(PoolsReason::RemovalNotManaged, why));
             continue;
@@ -133,7 +133,7 @@ pub(crate) fn plan(
         return;
     }
     // Two sites that each created a first layout could never be merged.
-    if let Some(why) = cluster.layout_is_elsewhere() {
+    if let Some(why) = cluster.layout_is_elsewhere(recovery::has_other_sites(&site.id, core, input)) {
         if due.iter().any(|change| !core.layout.roles.contains_key(&change.id)) {
             let message = format!("members are not in the layout, and {why}");
             problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, message));

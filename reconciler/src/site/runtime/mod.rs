@@ -1,6 +1,7 @@
 //! The state inside Garage: the layout, connections between peers, and the background workers.
 
 pub(crate) mod connect;
+pub(crate) mod disk_check;
 pub mod layout;
 pub mod lifecycle;
 pub(crate) mod lifecycle_guard;

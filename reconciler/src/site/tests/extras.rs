@@ -39,9 +39,9 @@ fn template() -> Value {
 #[test]
 fn extras_are_rendered_where_garage_operator_has_them() {
     let world = site(&template());
-    assert_eq!(names(&world, "initContainers"), ["unlock", "postpone-lifecycle"]);
+    assert_eq!(names(&world, "initContainers"), ["unlock", "holdfast-check-disks", "postpone-lifecycle"]);
     assert_eq!(names(&world, "containers"), ["garage", "ddns"]);
-    assert_eq!(names(&world, "volumes").last().map(String::as_str), Some("keys"));
+    assert!(names(&world, "volumes").ends_with(&["keys", "holdfast-check-disks"].map(str::to_owned)));
     assert_eq!(world.plan().actions, []);
 }
 

@@ -5,6 +5,7 @@ mod crash;
 mod disks;
 mod external_changes;
 mod extras;
+mod guards;
 mod live_template;
 mod reasons;
 mod resync;

@@ -22,7 +22,8 @@ fn site(edit: impl FnOnce(&mut Value)) -> World {
 fn first(world: &World, kind: Kind, name: &str) -> Value {
     let object = world.get(kind, name).unwrap();
     let spec = object.pointer("/spec/template/spec").unwrap_or(&object["spec"]);
-    spec["initContainers"][0].clone()
+    // The check of the disks comes before it.
+    spec["initContainers"][1].clone()
 }
 
 fn in_template(spec: &mut Value, template: Value) {
@@ -50,7 +51,7 @@ fn each_pod_of_a_pool_runs_this_program_before_garage_with_no_right_but_to_the_m
     );
     // A default that the API server adds is not a difference.
     world.edit(Kind::DaemonSet, SET, |set| {
-        let container = &mut set["spec"]["template"]["spec"]["initContainers"][0];
+        let container = &mut set["spec"]["template"]["spec"]["initContainers"][1];
         container["resources"] = json!({});
         container["terminationMessagePath"] = "/dev/termination-log".into();
         container["terminationMessagePolicy"] = "File".into();
@@ -175,12 +176,15 @@ fn it_has_only_capabilities_that_garage_has_too(#[case] context: Value, #[case] 
     assert_eq!(first(&world, Kind::DaemonSet, SET)["securityContext"]["capabilities"]["add"], added);
 }
 
-/// Earlier releases added no capabilities, and their Pods carry the hash of that.
+/// Earlier releases added no capabilities and no check of the disks, and their Pods carry the hash of that.
 #[test]
 fn the_added_capabilities_make_no_member_outdated() {
     let world = site(|_| {});
     let template = &world.get(Kind::DaemonSet, SET).unwrap()["spec"]["template"];
     let mut earlier = template["spec"].clone();
+    for list in ["initContainers", "volumes"] {
+        earlier[list].as_array_mut().unwrap().retain(|item| item["name"] != "holdfast-check-disks");
+    }
     earlier["initContainers"][0]["image"] = Value::Null;
     earlier["initContainers"][0]["securityContext"]["capabilities"]
         .as_object_mut()

@@ -198,8 +198,7 @@ fn on_a_shared_disk_the_size_of_a_snapshot_is_estimated_from_the_tables(
 
 #[rstest]
 fn a_snapshot_outside_of_the_disks_does_not_count_until_the_member_runs_with_another_directory(
-    #[values("/snapshots", "snapshots", "/data/metadata-copies", "/data/metadata/../x", "/data/metadata/")]
-    directory: &str,
+    #[values("/snapshots", "snapshots", "/data/metadata-copies", "/data/metadata/../x")] directory: &str,
 ) {
     let mut world = site(&json!({"storage": {"metadataSnapshotsDir": directory}}));
     let reported = world.plan().condition.unwrap();

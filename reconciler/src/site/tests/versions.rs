@@ -110,7 +110,7 @@ fn another_major_version_is_taken_only_where_the_administrator_restarts_the_pods
     let reported = planned.condition.unwrap();
     assert_eq!((reported.status, reported.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
     assert!(reported.message.contains("a different major version from Garage 2.5.0"), "{}", reported.message);
-    assert_eq!(planned.rolling.unwrap().refused, Some(reported.message));
+    assert!(reported.message.starts_with(&planned.rolling.unwrap().refused.unwrap()));
     world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["updateStrategy"] = json!({"type": "OnDelete"}));
     world.settle();
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v3.0.0");

@@ -117,8 +117,9 @@ fn members_with_their_own_interval_are_not_changed_by_the_default() {
 }
 
 #[test]
-fn the_default_is_withheld_where_garage_would_delete_other_files() {
-    for (directory, applies) in [("/data/data/snapshots", true), ("/data/metadata", false), ("/tmp/a", false)]
+fn the_default_is_withheld_where_the_snapshots_would_not_be_on_a_disk() {
+    // V45: the second directory is not applied, so Garage uses its own default.
+    for (directory, applies) in [("/data/data/snapshots", true), ("/data/metadata", true), ("/tmp/a", false)]
     {
         for mut world in [World::on_claims(&NODES), World::new(&NODES)] {
             edit(&mut world, |spec| spec["storage"]["metadataSnapshotsDir"] = directory.into());

@@ -211,5 +211,5 @@ fn a_first_layout_that_needs_a_pool_member_is_left_to_the_administrator_and_the_
     world.settle();
     assert_eq!((world.running().len(), world.layout.roles.len()), (3, 0));
     let (_, message) = reported(&world);
-    assert!(message.ends_with("apply the layout manually") && !message.contains("are up"), "{message}");
+    assert!(message.contains("apply the layout manually;") && !message.contains("are up"), "{message}");
 }

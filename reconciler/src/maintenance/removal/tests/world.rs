@@ -64,6 +64,7 @@ pub fn facts<'a>(
         spares_a_dead_node: Ok(()),
         factor: 3,
         min_zones: None,
+        machines: std::collections::BTreeMap::new(),
         disks: view.core.iter().flat_map(|core| core.nodes.keys()).map(|id| (*id, disk)).collect(),
         others: BTreeSet::new(),
         suspects: BTreeSet::new(),

@@ -1,0 +1,281 @@
+//! The check of a member's disks at each start of its Pod: what it reads, what it decides, and what it reports (N150 to N154).
+//!
+//! The operator publishes a [`List`]. An init container reads the [`Disks`], calls [`decide`], and leaves a [`Report`] as its
+//! termination message. Each format is read by other releases too, so unknown fields are ignored.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::NodeId;
+use crate::names::annotation::cluster::ALLOW_START;
+use crate::names::{ClusterId, h16, tag};
+use crate::status::Time;
+use crate::v1beta2::GarageCluster;
+
+/// The file with the [`List`], and its key in the ConfigMap.
+pub const LIST_FILE: &str = "list.json";
+/// The file with the certificate authorities of the Kubernetes cluster, beside the list.
+pub const AUTHORITIES_FILE: &str = "ca.crt";
+
+/// What the operator tells the check about the site.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct List {
+    /// The UID of the GarageCluster. A backup tool also restores the list of another one.
+    pub cluster_uid: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// The replaced and the removed identities.
+    pub retired: BTreeSet<NodeId>,
+    /// The identities that have run under this GarageCluster without being checked for it.
+    pub residents: BTreeSet<NodeId>,
+    /// The codes in the annotation `allow-start`.
+    pub allowed: BTreeSet<String>,
+}
+
+/// Where a Pod runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Place {
+    namespace: String,
+    name: String,
+    uid: String,
+    /// A digest of each certificate authority of the Kubernetes cluster; empty if they are not known.
+    authorities: BTreeSet<String>,
+}
+
+impl Place {
+    /// A restored Pod template has the UID of the original GarageCluster, so the namespace and the authorities, which the kubelet
+    /// supplies, are part of the place. `bundle` is PEM.
+    pub fn new(cluster: &ClusterId, bundle: &str) -> Self {
+        let bundle: String = bundle.split_whitespace().collect();
+        let certificates = bundle.split("-----ENDCERTIFICATE-----").filter(|text| !text.is_empty());
+        Self {
+            namespace: cluster.namespace.clone(),
+            name: cluster.name.clone(),
+            uid: cluster.uid.clone(),
+            authorities: certificates.map(h16).collect(),
+        }
+    }
+
+    /// During a rotation, the bundle has the old and the new authority.
+    fn is_in_another_kubernetes(&self, other: &Self) -> bool {
+        !self.authorities.is_empty()
+            && !other.authorities.is_empty()
+            && self.authorities.is_disjoint(&other.authorities)
+    }
+
+    /// A code that allows nothing in another place, although a backup carries the annotation there.
+    fn code(&self, prefix: &str, subject: &str) -> String {
+        let Self { namespace, name, uid, authorities } = self;
+        format!("{prefix}-{:.12}", h16(&format!("{namespace} {name} {uid} {authorities:?} {subject}")))
+    }
+}
+
+/// What the check keeps on the metadata disk for the next start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Memory {
+    /// Where Garage last started on this disk.
+    place: Option<Place>,
+    /// When this disk was empty while the data disks held blocks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocks_found_at: Option<Time>,
+}
+
+/// What the metadata disk holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Content {
+    /// Neither a database nor a layout, and the data disks hold no block.
+    #[default]
+    Empty,
+    /// Neither a database nor a layout, but the data disks hold blocks.
+    OnlyBlocks,
+    /// A database or a layout.
+    Metadata,
+    /// A database that another process has open.
+    OpenDatabase,
+}
+
+/// What the check has read from the disks.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Disks {
+    /// The identity with which Garage would start.
+    pub identity: Option<NodeId>,
+    /// What they hold.
+    pub content: Content,
+    /// The tags of each role in the stored layout.
+    pub roles: BTreeMap<NodeId, Vec<String>>,
+    /// What the last check left.
+    pub memory: Memory,
+}
+
+/// The result of the check.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Report {
+    /// Why Garage does not start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+    /// What the check could not do, although Garage starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
+    /// The identity on the metadata disk. A new disk has none yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity: Option<NodeId>,
+    /// When the metadata disk was empty while the data disks held blocks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocks_found_at: Option<Time>,
+    /// The device numbers of the metadata disk and of the first data disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub devices: Option<[u64; 2]>,
+}
+
+/// What the check does.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Decision {
+    /// What it reports.
+    pub report: Report,
+    /// Garage must not dial the addresses that it has saved.
+    pub sets_peers_aside: bool,
+    /// What it stores afterwards; `None` if nothing changes.
+    pub memory: Option<Memory>,
+}
+
+/// Decides whether Garage starts. `has_fixed_peers`: the spec tells Garage where to find other nodes, or names other sites.
+pub fn decide(
+    disks: &Disks,
+    here: &Place,
+    list: Option<&List>,
+    has_fixed_peers: bool,
+    now: Time,
+) -> Decision {
+    let mut report = Report { identity: disks.identity, ..Report::default() };
+    let moved = disks.identity.and_then(|id| moved_from(id, disks, here, list));
+    let may_reach_original = moved.as_ref().filter(|_| has_fixed_peers || has_other_sites(disks));
+    let retired = disks.identity.filter(|id| list.is_some_and(|list| list.retired.contains(id)));
+    let objections = [
+        retired.map(|id| (id.to_string(), is_retired(id))),
+        (disks.content == Content::OpenDatabase).then(|| {
+            let identity = disks.identity.map(|id| id.to_string()).unwrap_or_default();
+            (here.code("in-use", &identity), IS_IN_USE.to_owned())
+        }),
+        may_reach_original.map(|earlier| (here.code("moved", ""), has_moved(earlier))),
+    ];
+    report.refusal =
+        objections.into_iter().flatten().find_map(|(code, why)| unless_allowed(&code, &why, list));
+    if report.refusal.is_some() {
+        return Decision { report, ..Decision::default() };
+    }
+    report.blocks_found_at = match disks.content {
+        Content::Empty => None,
+        Content::OnlyBlocks => Some(now),
+        Content::Metadata | Content::OpenDatabase => disks.memory.blocks_found_at,
+    };
+    report.incomplete = list.is_none().then(|| "the list of retired identities was missing".to_owned());
+    let mut place = here.clone();
+    if let Some(earlier) = disks.memory.place.as_ref().filter(|_| place.authorities.is_empty()) {
+        place.authorities.clone_from(&earlier.authorities);
+    }
+    let memory = Memory { place: Some(place), blocks_found_at: report.blocks_found_at };
+    Decision {
+        report,
+        sets_peers_aside: moved.is_some() && may_reach_original.is_none(),
+        memory: Some(memory).filter(|memory| *memory != disks.memory),
+    }
+}
+
+/// The report of a check that could not read or write what it depends on.
+pub fn failed(error: &str, here: &Place, list: Option<&List>) -> Report {
+    let why =
+        format!("its disks could not be checked ({error:.300}). Correct that. To start without the check");
+    let refusal = unless_allowed(&here.code("unchecked", ""), &why, list);
+    let incomplete =
+        refusal.is_none().then(|| format!("{ALLOW_START} let it start unchecked ({error:.300})"));
+    Report { refusal, incomplete, ..Report::default() }
+}
+
+fn unless_allowed(code: &str, why: &str, list: Option<&List>) -> Option<String> {
+    let is_allowed = list.is_some_and(|list| list.allowed.contains(code));
+    (!is_allowed).then(|| format!("{why}, add {code} to the annotation {ALLOW_START}, and delete the Pod"))
+}
+
+fn is_retired(id: NodeId) -> String {
+    format!(
+        "this is the disk of an identity that was replaced or removed ({}), and it would bring deleted objects back. Mount the member's \
+         current disks, or empty ones, and delete the Pod. Only if you accept that deleted objects return",
+        id.short()
+    )
+}
+
+const IS_IN_USE: &str = "another process has its database open, and two would corrupt it. Stop the other Pod that uses this disk. Only if \
+                         you are sure that the lock is stale";
+
+fn has_moved(earlier: &str) -> String {
+    format!(
+        "this disk was last used by {earlier}. If it is a copy, Garage would join the original through fixed addresses, discovery or other \
+         sites, and change its objects. If the original no longer runs, or this site has another RPC secret"
+    )
+}
+
+/// N152: the GarageCluster under which the disk last ran, if that is another one.
+fn moved_from(id: NodeId, disks: &Disks, here: &Place, list: Option<&List>) -> Option<String> {
+    let is_resident = list.is_some_and(|list| {
+        list.cluster_uid == here.uid && list.namespace == here.namespace && list.residents.contains(&id)
+    });
+    let Some(earlier) = &disks.memory.place else {
+        // The disk has never been checked, so only its role says where it comes from.
+        let cluster = ClusterId::new(here.namespace.clone(), here.name.clone(), here.uid.clone());
+        let tags = [cluster.cluster_tag(), format!("{}{}", tag::CLUSTER_UID, here.uid)];
+        let is_foreign = disks.roles.get(&id).is_some_and(|own| contradict(own, &tags));
+        return (is_foreign && !is_resident).then(|| "another GarageCluster".to_owned());
+    };
+    let name = format!("GarageCluster {}/{}", earlier.namespace, earlier.name);
+    if earlier.is_in_another_kubernetes(here) {
+        Some(format!("{name} in another Kubernetes cluster"))
+    } else if (&earlier.namespace, &earlier.name) != (&here.namespace, &here.name) {
+        Some(name)
+    } else {
+        (earlier.uid != here.uid && !is_resident).then(|| format!("an earlier {name}"))
+    }
+}
+
+/// Whether two sets of tags name different GarageClusters.
+fn contradict(one: &[String], other: &[String]) -> bool {
+    [tag::CLUSTER, tag::CLUSTER_UID].into_iter().any(|prefix| {
+        let [one, other] = [one, other].map(|tags| tags.iter().find(|it| it.starts_with(prefix)));
+        one.is_some() && other.is_some() && one != other
+    })
+}
+
+/// Whether the stored layout has nodes that the operator could not connect again.
+fn has_other_sites(disks: &Disks) -> bool {
+    let is_tagged = |tags: &[String]| tags.iter().any(|it| it.starts_with(tag::CLUSTER));
+    let own = disks.identity.and_then(|id| disks.roles.get(&id));
+    own.is_some_and(|own| {
+        disks.roles.values().any(|tags| contradict(own, tags) || is_tagged(own) != is_tagged(tags))
+    })
+}
+
+impl GarageCluster {
+    /// The codes in the annotation `allow-start`.
+    pub fn allowed_starts(&self) -> BTreeSet<String> {
+        let words = self.annotation(ALLOW_START).unwrap_or_default().split([',', ' ', '\t', '\r', '\n']);
+        words.filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect()
+    }
+
+    /// N150: whether this identity was replaced or removed, and no administrator has allowed it to return.
+    pub fn has_retired(&self, id: NodeId) -> bool {
+        (self.has_removed(id) || self.replaced_identities().contains(&id))
+            && !self.allowed_starts().contains(&id.to_string())
+    }
+}

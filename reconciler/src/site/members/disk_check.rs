@@ -1,0 +1,94 @@
+//! What the check of the disks has reported in the members' Pods.
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::MemberName;
+use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
+use holdfast_crds::names::h16;
+use holdfast_crds::start::Report;
+use holdfast_crds::status::Time;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use crate::observe::{KubernetesView, Role};
+use crate::site::problem::Problem;
+use crate::site::render::disk_check::CHECK_DISKS;
+use crate::site::{Input, pods};
+
+/// The report of the last run that has ended.
+pub(crate) fn report(pod: &Pod) -> Option<Report> {
+    let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
+    let check = inits.iter().find(|init| init.name == CHECK_DISKS)?;
+    let end = check.state.iter().chain(&check.last_state).find_map(|state| state.terminated.as_ref())?;
+    serde_json::from_str(end.message.as_deref()?).ok()
+}
+
+/// N154: the refusal that keeps Garage from starting in this Pod, with the disk that it is about.
+pub(crate) fn refusal(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
+    let why = report(pod)?.refusal?;
+    let volume = pod.spec.as_ref()?.volumes.iter().flatten().find(|volume| volume.name == "metadata")?;
+    let claim = volume.persistent_volume_claim.as_ref().map(|it| format!("claim {}", it.claim_name));
+    let disk = claim.or_else(|| Some(volume.host_path.as_ref()?.path.clone()))?;
+    let message = format!(
+        "Pod {} of {member} does not start Garage on {disk} on Node {node}: {why:.800}",
+        pod.name_any()
+    );
+    Some(Problem::new(PoolsReason::DiskRefused, message))
+}
+
+/// The Pods whose metadata disk was once empty while their data disks held blocks (N151).
+pub(crate) struct FoundBlocks<'v> {
+    /// Each with the time at which the check saw that.
+    pub(crate) pods: Vec<(&'v Pod, Time)>,
+    /// The value of `accept-metadata-loss` that fits exactly these.
+    code: String,
+    /// An administrator has set it.
+    pub(crate) is_accepted: bool,
+}
+
+impl<'v> FoundBlocks<'v> {
+    pub(crate) fn read(view: &'v KubernetesView) -> Option<Self> {
+        let live = view.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        let mut pods: Vec<(&Pod, Time)> =
+            live.filter_map(|pod| Some((pod.as_ref(), report(pod)?.blocks_found_at?))).collect();
+        pods.sort_by_key(|(_, at)| *at);
+        let times: String = pods.iter().map(|(_, at)| at.to_string()).collect();
+        let code = format!("blocks-{:.12}", h16(&times));
+        let is_accepted = view.cluster.annotation(ACCEPT_METADATA_LOSS).map(str::trim) == Some(&code);
+        (!pods.is_empty()).then_some(Self { pods, code, is_accepted })
+    }
+
+    /// What an administrator must decide.
+    pub(crate) fn message(&self) -> String {
+        let mut members: Vec<String> =
+            self.pods.iter().filter_map(|(pod, _)| Some(pods::member_of(pod)?.to_string())).collect();
+        members.sort();
+        let more = members.len().saturating_sub(3);
+        members.truncate(3);
+        members.extend((more > 0).then(|| format!("{more} more")));
+        format!(
+            "the data disks of {} hold blocks, but their metadata disks were empty, so the site gets no first layout and no blocks \
+             repair. Give the members their old metadata disks; see 'Blocks without metadata' in the manual. Only if those blocks may be \
+             deleted, set the annotation {ACCEPT_METADATA_LOSS}={}",
+            members.join(", "),
+            self.code
+        )
+    }
+}
+
+/// N151: the blocks that keep a site without a layout from getting its first.
+pub(crate) fn before_first_layout<'v>(input: &Input<'v>) -> Option<FoundBlocks<'v>> {
+    input
+        .observation
+        .garage
+        .core
+        .as_ref()
+        .ok()
+        .filter(|core| !core.layout.roles.values().any(Role::is_storage))?;
+    FoundBlocks::read(&input.observation.kubernetes).filter(|found| !found.is_accepted)
+}
+
+/// Whether the identity in this Pod must not be recorded, because the member is meant to get its old metadata back.
+pub(crate) fn is_provisional(pod: &Pod, input: &Input<'_>) -> bool {
+    before_first_layout(input)
+        .is_some_and(|found| found.pods.iter().any(|(it, _)| it.metadata.uid == pod.metadata.uid))
+}

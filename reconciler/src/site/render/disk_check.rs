@@ -1,0 +1,88 @@
+//! The init container that checks a member's disks before Garage starts (N150).
+
+use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::names::ClusterId;
+use holdfast_crds::start::{AUTHORITIES_FILE, LIST_FILE};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use serde_json::{Value, json};
+
+use crate::site::desired::model::Site;
+
+/// The name of the init container, and of its volume with the list.
+pub(crate) const CHECK_DISKS: &str = "holdfast-check-disks";
+/// Where it mounts that volume.
+const LIST_MOUNT: &str = "/var/run/holdfast";
+/// The ConfigMap in which Kubernetes publishes its certificate authorities in every namespace.
+const AUTHORITIES: &str = "kube-root-ca.crt";
+
+/// The name of the ConfigMap with the list.
+pub(crate) fn list_name(cluster: &ClusterId) -> String {
+    format!("{}-disk-check", cluster.name)
+}
+
+/// Whether a volume of a member's Pod is a data disk.
+pub(crate) fn is_data_volume(name: &str) -> bool {
+    name == "data" || name.starts_with("data-")
+}
+
+/// The init container of a Pod that has it.
+pub(crate) fn of(pod: &PodSpec) -> Option<&Container> {
+    pod.init_containers.iter().flatten().find(|container| container.name == CHECK_DISKS)
+}
+
+/// Whether the Pod checks its disks for this GarageCluster, and not for an earlier one.
+pub(crate) fn is_for(pod: &PodSpec, cluster: &ClusterId) -> bool {
+    of(pod)
+        .and_then(|container| container.args.as_ref())
+        .is_some_and(|args| args.contains(&uid_flag(cluster)))
+}
+
+fn uid_flag(cluster: &ClusterId) -> String {
+    format!("--cluster-uid={}", cluster.uid)
+}
+
+/// Whether Garage finds other nodes without its saved peers, or has peers that the operator cannot connect.
+fn has_fixed_peers(site: &Site) -> bool {
+    site.is_federated
+        || !site.toml.bootstrap_peers.is_empty()
+        || site.toml.kubernetes_discovery.is_some()
+        || site.toml.consul_discovery.is_some()
+        || site.claims.iter().any(|member| member.public_address.is_some())
+        || site.pools.iter().any(|pool| pool.rpc_public_addr_template.is_some())
+}
+
+/// Inserts it among the init containers of a Pod spec. It gets the image, the user and the resources of `container`.
+pub(super) fn add(spec: &mut Value, site: &Site, position: usize, mut container: Value) {
+    let of_garage = spec["containers"][0]["volumeMounts"].as_array().into_iter().flatten();
+    let data = of_garage.filter(|mount| mount["name"].as_str().is_some_and(is_data_volume));
+    let mut args = vec![
+        json!("check-disks"),
+        json!(format!("--cluster={}", site.id.name)),
+        json!(uid_flag(&site.id)),
+        json!(format!("--list-dir={LIST_MOUNT}")),
+    ];
+    args.extend(has_fixed_peers(site).then(|| json!("--fixed-peers")));
+    args.extend([json!("--"), json!(METADATA_MOUNT)]);
+    let mut mounts = vec![
+        json!({ "name": "metadata", "mountPath": METADATA_MOUNT }),
+        json!({ "name": CHECK_DISKS, "mountPath": LIST_MOUNT, "readOnly": true }),
+    ];
+    for mount in data {
+        // The user's path is not an argument, in which Kubernetes would expand variables.
+        let path = format!("/disks/{}", mount["name"].as_str().unwrap_or_default());
+        mounts.push(json!({ "name": mount["name"], "mountPath": path, "readOnly": true }));
+        args.push(path.into());
+    }
+    container["name"] = CHECK_DISKS.into();
+    container["args"] = args.into();
+    container["env"] = json!([{ "name": "POD_NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } }]);
+    container["volumeMounts"] = mounts.into();
+    if let Some(inits) = spec["initContainers"].as_array_mut() {
+        inits.insert(position, container);
+    }
+    let source = |name: &str, key: &str| json!({ "configMap": { "name": name, "optional": true, "items": [{ "key": key, "path": key }] } });
+    let sources = [source(&list_name(&site.id), LIST_FILE), source(AUTHORITIES, AUTHORITIES_FILE)];
+    if let Some(volumes) = spec["volumes"].as_array_mut() {
+        volumes.push(json!({ "name": CHECK_DISKS, "projected": { "sources": sources } }));
+    }
+}

@@ -1,0 +1,147 @@
+//! What the operator does for the check of the disks: it publishes the list, applies it to a member that started before it, and reports
+//! where the check is off.
+
+use std::fmt::Write as _;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::ClusterId;
+use holdfast_crds::names::annotation::cluster::ALLOW_START;
+use holdfast_crds::start::{LIST_FILE, List};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use crate::act::{Action, Kind, Object};
+use crate::observe::KubernetesView;
+use crate::site::desired::model::Site;
+use crate::site::members::disk_check::report;
+use crate::site::members::member::{Member, Roster};
+use crate::site::problem::{Condition, Problem};
+use crate::site::render::disk_check::{self, list_name};
+use crate::site::render::labels;
+use crate::site::resources::owners;
+use crate::site::{Input, pods, recovery};
+
+/// The list that a new Pod would mount.
+fn published(cluster: &ClusterId, view: &KubernetesView) -> Option<List> {
+    serde_json::from_str(view.config_maps.get(&list_name(cluster))?.data.as_ref()?.get(LIST_FILE)?).ok()
+}
+
+/// Why a new Pod could still start with this identity.
+pub(crate) fn admits(id: NodeId, view: &KubernetesView) -> Option<String> {
+    let cluster = view.cluster.id()?;
+    if view.cluster.allowed_starts().contains(&id.to_string()) {
+        return Some(format!("the annotation {ALLOW_START} names its old identity; remove that"));
+    }
+    let is_refused = |list: List| list.retired.contains(&id) && !list.allowed.contains(&id.to_string());
+    (!published(&cluster, view).is_some_and(is_refused))
+        .then(|| format!("ConfigMap {} does not list its old identity as retired yet", list_name(&cluster)))
+}
+
+fn wanted(site: &Site, members: &Roster<'_>, view: &KubernetesView) -> List {
+    let mut list =
+        published(&site.id, view).filter(|list| list.cluster_uid == site.id.uid).unwrap_or_default();
+    list.cluster_uid.clone_from(&site.id.uid);
+    list.namespace.clone_from(&site.id.namespace);
+    list.retired = recovery::retired(view);
+    list.allowed = view.cluster.allowed_starts();
+    for member in members.all.values() {
+        let Some((pod, id)) = member.pod.zip(member.identity()) else { continue };
+        if !pod.spec.as_ref().is_some_and(|spec| disk_check::is_for(spec, &site.id)) {
+            list.residents.insert(id);
+        } else if report(pod).is_some_and(|report| report.incomplete.is_none()) {
+            list.residents.remove(&id);
+        }
+    }
+    list
+}
+
+/// N150: brings the list up to date.
+pub(crate) fn publish(
+    site: &Site,
+    members: &Roster<'_>,
+    view: &KubernetesView,
+    problems: &mut Vec<Problem>,
+) -> Option<Action> {
+    let name = list_name(&site.id);
+    let found = view.config_maps.get(&name);
+    if site.own_image.is_none() && found.is_none() {
+        return None;
+    }
+    let list = wanted(site, members, view);
+    let data = json!({ LIST_FILE: json!(list).to_string() });
+    let Some(found) = found else {
+        let (labels, owners) = (labels::cluster(&site.id), labels::owner(&site.id));
+        let metadata = json!({ "name": name, "namespace": site.id.namespace, "labels": labels, "ownerReferences": owners });
+        return Some(Action::Create(Object::new(
+            Kind::ConfigMap,
+            json!({ "metadata": metadata, "data": data }),
+        )));
+    };
+    let mut next = json!(found);
+    if let Some(adoption) = owners::adopt(&site.id, Kind::ConfigMap, &next) {
+        return Some(adoption);
+    }
+    if !owners::is_ours(&site.id, &next) {
+        let message = format!(
+            "ConfigMap {name} does not belong to this GarageCluster. If Kubernetes does not remove it, delete it"
+        );
+        problems.push(Problem::new(PoolsReason::WaitingForMembers, message));
+        return None;
+    }
+    next["data"] = data;
+    (published(&site.id, view) != Some(list)).then(|| Action::Update(owners::stripped(Kind::ConfigMap, next)))
+}
+
+/// N150: deletes the Pod of a replaced identity that passed the check before the list had it, so that the check runs again.
+pub(crate) fn recheck(site: &Site, members: &Roster<'_>, input: &Input<'_>, actions: &mut Vec<Action>) {
+    let view = &input.observation.kubernetes;
+    let Ok(core) = &input.observation.garage.core else { return };
+    let replaced = view.cluster.replaced_identities();
+    let is_outdated = |member: &&Member<'_>| {
+        let id = member.process.as_ref().and_then(|process| process.id);
+        id.is_some_and(|id| {
+            replaced.contains(&id) && !core.layout.roles.contains_key(&id) && admits(id, view).is_none()
+        }) && !member.skipped
+            && member.obstacle.is_none()
+    };
+    // A check that could not read the identity would pass again.
+    let can_refuse =
+        |pod: &&Pod| site.own_image.is_some() && report(pod).is_some_and(|it| it.identity.is_some());
+    actions.extend(
+        members
+            .all
+            .values()
+            .filter(is_outdated)
+            .filter_map(|member| member.pod)
+            .filter(can_refuse)
+            .map(pods::delete),
+    );
+}
+
+/// N154: says where the check is off or was incomplete.
+pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>) {
+    if site.own_image.is_none() {
+        condition.message += "; disks are not checked before Garage starts, because the chart value members.postponeLifecycle is false";
+        return;
+    }
+    let running = members.all.values().filter_map(|member| member.pod.filter(|_| member.process.is_some()));
+    let (checked, unchecked): (Vec<&Pod>, Vec<&Pod>) =
+        running.partition(|pod| pod.spec.as_ref().and_then(disk_check::of).is_some());
+    if let Some(pod) = unchecked.first() {
+        let more =
+            if unchecked.len() > 1 { format!(" and {} more", unchecked.len() - 1) } else { String::new() };
+        let _ = write!(
+            condition.message,
+            "; the disk check is off in Pod {}{more} until the next restart",
+            pod.name_any()
+        );
+    }
+    let gap = |pod: &&Pod| {
+        Some((pod.name_any(), report(pod).map_or(Some("it left no report".to_owned()), |it| it.incomplete)?))
+    };
+    if let Some((pod, why)) = checked.iter().find_map(gap) {
+        let _ = write!(condition.message, "; the disk check was incomplete in Pod {pod}: {why:.200}");
+    }
+}
