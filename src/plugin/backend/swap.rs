@@ -127,13 +127,19 @@ impl Swap<'_> {
     }
 
     /// H46: the spec of the Pod that checks that the new disks are empty, and prepares them.
-    pub async fn check(&self, api: &Cluster, site: &Site, image: &str) -> Result<Value, Failure> {
+    pub async fn check(
+        &self,
+        api: &Cluster,
+        site: &Site,
+        machine: Machine,
+        image: &str,
+    ) -> Result<Value, Failure> {
         if let Some(identity) = self.in_place {
             return aside::pod(site, self.member, identity, aside::Direction::Aside, image);
         }
         match self.member.typed() {
             MemberRef::Pool { .. } => disk::swap::check(site, self, image),
-            MemberRef::Claims { .. } => Box::pin(claims::fresh::check(api, site, self, image)).await,
+            MemberRef::Claims { .. } => Box::pin(claims::fresh::check(api, site, self, machine, image)).await,
         }
     }
 

@@ -4,6 +4,7 @@ use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::placement;
 use holdfast_crds::status::{Phase, Time};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
@@ -92,7 +93,12 @@ pub fn amended(site: &Site, stored: &Record, arguments: &Arguments, now: Time) -
     if stored.step == Step::Cancel {
         return refuse(format!("this replacement is being cancelled; finish that with `{command} --cancel`"));
     }
-    if let Some(flag) = changed_flag(stored, arguments).filter(|_| !stored.is_untouched()) {
+    // New claims that wait for a Node can still be sent to another one.
+    let may_move = stored.step <= Step::NewDisks && !stored.swap().is_tied_to_node();
+    let moved = Record { to_node: arguments.to_node.clone(), ..stored.clone() };
+    if let Some(flag) =
+        changed_flag(if may_move { &moved } else { stored }, arguments).filter(|_| !stored.is_untouched())
+    {
         return refuse(format!(
             "{flag} differs from the replacement that is in progress (--new {}), whose disks are already being changed. Resume it with \
              `{command}`, or end it with `{command} --cancel`",
@@ -286,11 +292,10 @@ pub fn check_nodes(
     if swap.is_tied_to_node() && record.node.as_ref().map(KubernetesNodeName::as_str) == Some(name) {
         return usage(format!("--to-node {name}: {member} is on that Node already; leave the flag out"));
     }
-    let has_role = site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout));
-    let mut there = has_role.filter(|node| node.last_node() == Some(name)).filter_map(GarageNode::member);
-    there.find(|other| other != member).map_or(Ok(()), |other| {
-        refuse(format!("--to-node {name}: {other} runs on that Node, and two members on one Node would fail together; name another"))
-    })
+    let occupied = placement::occupied_nodes(&site.cluster, site.members(), member);
+    occupied
+        .get(name)
+        .map_or(Ok(()), |other| refuse(format!("--to-node {name}: {}", placement::sharing(name, other))))
 }
 
 /// The write with which a replacement begins. A hold that admission would refuse is refused now, and not after the proof.

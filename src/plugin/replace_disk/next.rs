@@ -439,10 +439,12 @@ impl Facts {
                 return Ok(Next::Manual(format!("{}.", disks.before_check.as_deref().unwrap_or_default())));
             }
             Check::Absent => return Ok(Next::Do(Action::Check)),
+            Check::Unscheduled(_) if self.waits_for_another_node() => return Ok(Next::Do(Action::RemovePod)),
             Check::Unscheduled(why) if !record.swap().is_tied_to_node() => {
                 return Ok(Next::Manual(format!(
                     "The new claims have no volumes yet ({why}). If their StorageClass has no provisioner, create PersistentVolumes on the \
-                     new disks. To start the member on its old volumes instead, run `{} --cancel`.",
+                     new disks. {} To start the member on its old volumes instead, run `{} --cancel`.",
+                    self.placement(),
                     self.command()
                 )));
             }
@@ -473,6 +475,46 @@ impl Facts {
             return Ok(Next::Attention(why));
         }
         Ok(Next::Write(requests::release(site, record, Some(&self.at(Step::Release)))?))
+    }
+
+    /// Whether the check is tied to the member's Node, which has been deleted or declared off since.
+    fn waits_for_another_node(&self) -> bool {
+        let affinity =
+            self.pod.as_ref().and_then(|pod| pod.spec.as_ref()?.affinity.as_ref()?.node_affinity.as_ref());
+        let required =
+            affinity.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
+        let mut fields = required
+            .iter()
+            .flat_map(|it| &it.node_selector_terms)
+            .flat_map(|it| it.match_fields.iter().flatten());
+        let is_gone = matches!(self.machine, Machine::Deleted | Machine::DeclaredOff);
+        is_gone
+            && self.record.to_node.is_none()
+            && !self.record.swap().is_tied_to_node()
+            && fields
+                .next_back()
+                .is_some_and(|it| it.operator == "In" && it.values.iter().flatten().eq([self.node()]))
+    }
+
+    /// N157: where the new volumes must be, as a sentence.
+    fn placement(&self) -> String {
+        match (self.record.swap().to_node, self.machine) {
+            (Some(node), _) => format!("They must be on Node {node}."),
+            (None, Machine::Ready | Machine::Down) if self.record.is_rebuild => {
+                format!(
+                    "They wait for the member's Node {}, which must be Ready and uncordoned.",
+                    self.node()
+                )
+            }
+            (None, Machine::Ready | Machine::Down) => format!(
+                "They wait for the member's Node {}, which must be Ready and uncordoned; to move the member, add --to-node NODE.",
+                self.node()
+            ),
+            (None, _) => format!(
+                "They must be on a Node without another member, unless the annotation {} names it.",
+                key::SHARE_NODE
+            ),
+        }
     }
 
     fn swap_instruction(&self) -> String {

@@ -238,8 +238,11 @@ impl Run<'_> {
                 }
             }
             Action::Check => drop(
-                api.create(&check::pod(record, Box::pin(swap.check(api, site, &record.image)).await?)?)
-                    .await?,
+                api.create(&check::pod(
+                    record,
+                    Box::pin(swap.check(api, site, facts.machine, &record.image)).await?,
+                )?)
+                .await?,
             ),
             Action::RemovePod => helper_pod::remove(api, &check::name(record)).await?,
             Action::Reject(why) => {

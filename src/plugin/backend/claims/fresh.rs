@@ -2,15 +2,18 @@
 
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::placement::occupied_nodes;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use super::helper::Nodes;
 use super::member::Member;
 use super::{helper, kept, plan, storage};
 use crate::Failure;
 use crate::backend::swap::{Disks, Preview, Swap};
 use crate::cluster::{Cluster, Site};
+use crate::machines::Machine;
 
 pub async fn preview(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Preview, Failure> {
     let member = Member::read(api, site, swap.member).await?;
@@ -106,9 +109,25 @@ pub async fn read(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Disks, 
     Ok(disks)
 }
 
-pub async fn check(api: &Cluster, site: &Site, swap: &Swap<'_>, image: &str) -> Result<Value, Failure> {
+/// N157: the new volumes wait for the member's Node, unless that is gone or off, or a move was requested.
+pub fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> Nodes<'a> {
+    let own = site.record_of(swap.member).and_then(GarageNode::last_node);
+    let own = own.filter(|_| matches!(machine, Machine::Ready | Machine::Down));
+    swap.to_node.or(own).map_or_else(
+        || Nodes::Except(occupied_nodes(&site.cluster, site.members(), swap.member).into_keys().collect()),
+        Nodes::Only,
+    )
+}
+
+pub async fn check(
+    api: &Cluster,
+    site: &Site,
+    swap: &Swap<'_>,
+    machine: Machine,
+    image: &str,
+) -> Result<Value, Failure> {
     let member = Member::read(api, site, swap.member).await?;
-    Ok(helper::check(&member.workload, &member.mounted, swap, image))
+    Ok(helper::check(&member.workload, &member.mounted, swap, &nodes(site, swap, machine), image))
 }
 
 /// A volume that is not empty may be the storage of a kept volume or of another member. Deleting its claim must not erase that.

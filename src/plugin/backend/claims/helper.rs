@@ -12,6 +12,15 @@ use crate::helper_pod::{DEADLINE_SECONDS, name};
 
 const MOUNT_PATH: &str = "/metadata";
 
+/// Where the new volumes of a member may be (N157).
+#[derive(Debug, PartialEq, Eq)]
+pub enum Nodes<'a> {
+    /// On this Node, even if they have to wait for it.
+    Only(&'a str),
+    /// On any but these.
+    Except(Vec<&'a str>),
+}
+
 /// The Pod that `replace-claims` runs to remove `data_layout`.
 pub fn pod(workload: &StatefulSet, claim: &str, image: &str) -> Value {
     json!({
@@ -77,7 +86,13 @@ pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value
 
 /// The spec of the Pod that checks that the new claims are empty. It is their first consumer, so its Node decides where their volumes
 /// are. It therefore has Garage's scheduling rules, and mounts the claims that stay as well.
-pub fn check(workload: &StatefulSet, mounted: &[Mounted], swap: &Swap<'_>, image: &str) -> Value {
+pub fn check(
+    workload: &StatefulSet,
+    mounted: &[Mounted],
+    swap: &Swap<'_>,
+    nodes: &Nodes<'_>,
+    image: &str,
+) -> Value {
     let template = json!(workload.spec.as_ref().map(|spec| &spec.template.spec));
     let mut spec = spec(workload, "", New::All, image);
     let scheduling = [
@@ -99,15 +114,18 @@ pub fn check(workload: &StatefulSet, mounted: &[Mounted], swap: &Swap<'_>, image
             &mut spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
         push(preferred, json!({"weight": 100, "podAffinityTerm": term}));
     }
-    if let Some(node) = swap.to_node {
+    let name =
+        |operator: &str, node: &str| json!({"key": "metadata.name", "operator": operator, "values": [node]});
+    let fields: Vec<Value> = match nodes {
+        Nodes::Only(node) => vec![name("In", node)],
+        Nodes::Except(occupied) => occupied.iter().map(|node| name("NotIn", node)).collect(),
+    };
+    for field in fields {
         let required =
             &mut spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
         let mut terms = required["nodeSelectorTerms"].as_array().cloned().unwrap_or_else(|| vec![json!({})]);
         for term in &mut terms {
-            push(
-                &mut term["matchFields"],
-                json!({"key": "metadata.name", "operator": "In", "values": [node]}),
-            );
+            push(&mut term["matchFields"], field.clone());
         }
         required["nodeSelectorTerms"] = terms.into();
     }

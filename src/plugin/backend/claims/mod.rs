@@ -4,7 +4,7 @@
 
 pub mod back;
 pub mod fresh;
-mod helper;
+pub mod helper;
 pub mod kept;
 mod member;
 mod plan;

@@ -304,7 +304,13 @@ fn the_check_is_scheduled_as_garage_would_be() {
         on_system_disk: &[],
         in_place: None,
     };
-    let spec = helper::check(&workload, &plan::mounted(&workload, None), &swap, "busybox");
+    let spec = helper::check(
+        &workload,
+        &plan::mounted(&workload, None),
+        &swap,
+        &helper::Nodes::Only("kn-4"),
+        "busybox",
+    );
 
     let anti = &spec["affinity"]["podAntiAffinity"];
     assert_eq!(anti["requiredDuringSchedulingIgnoredDuringExecution"], json!([apart]));

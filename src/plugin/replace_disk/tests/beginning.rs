@@ -252,3 +252,19 @@ fn the_estimate_follows_the_last_proof_and_the_quiet_period() {
         json!({"phase": "Settling", "startedAt": at(0), "evidence": {"quietSince": at(300)}});
     assert_eq!(minutes(&slow, &record.at(Step::Refill, at(0)), 305), 6);
 }
+
+#[test]
+fn new_volumes_wait_for_the_node_of_their_member_and_otherwise_avoid_those_of_the_others() {
+    use crate::backend::claims::fresh::nodes;
+    use crate::backend::claims::helper::Nodes;
+    let world = World::new(CLAIMS).replacing("", Step::NewDisks);
+    let (site, record) = (world.site(), world.record());
+    for machine in [Machine::Ready, Machine::Down] {
+        assert_eq!(nodes(&site, &record.swap(), machine), Nodes::Only("kn-2"));
+    }
+    for machine in [Machine::DeclaredOff, Machine::Deleted] {
+        assert_eq!(nodes(&site, &record.swap(), machine), Nodes::Except(vec!["kn-1", "kn-3"]));
+    }
+    let moved = begin::amended(&site, &record, &arguments("n2 --to-node kn-4"), at(1)).unwrap();
+    assert_eq!(nodes(&site, &moved.swap(), Machine::Ready), Nodes::Only("kn-4"));
+}
