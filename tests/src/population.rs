@@ -71,6 +71,8 @@ impl Population {
             (Err(error), wanted) => match (error.to_string(), wanted) {
                 (text, None) if text.ends_with("404 Not Found") => Reading::Correct,
                 (text, Some(_)) if text.ends_with("404 Not Found") => Reading::Wrong(text),
+                // A member without a role knows no key, and clients do not retry its answer.
+                (text, _) if text.ends_with("403 Forbidden") => Reading::Wrong(text),
                 (text, _) => Reading::Failed(text),
             },
         }

@@ -87,6 +87,8 @@ async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: A
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
         "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+        // The members request no CPU. With a higher weight, the operator would starve the one on its Node.
+        "resources": {"requests": {"cpu": "1m"}},
     });
     let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
     std::fs::write(&file, values.to_string())?;

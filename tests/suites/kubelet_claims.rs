@@ -111,7 +111,9 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let generations = "get statefulsets -o jsonpath={.items[*].status.observedGeneration}";
     let before = admin.kubectl(generations).await?;
     let (network, storage) = (json!({"rpcTimeout": "10s"}), json!({"resources": {"requests": {"cpu": CPU}}}));
-    admin.edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}})).await?;
+    admin
+        .edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}}))
+        .await?;
     eventually("every StatefulSet has the new configuration", async || {
         let now = admin.kubectl(generations).await?;
         if now.split(' ').zip(before.split(' ')).all(|(now, before)| now != before) {

@@ -128,6 +128,18 @@ impl Disks {
         Ok(())
     }
 
+    /// Mounts a new disk at `to` with the files of the disk at `from`, as a backup tool restores them.
+    pub fn duplicate(&self, node: &str, from: &str, to: &str, size: u64) -> Result<()> {
+        self.mount(node, to, size)?;
+        self.copy_files(node, from, to)
+    }
+
+    /// Gives the disk at `to` exactly the files of the disk at `from`.
+    pub fn copy_files(&self, node: &str, from: &str, to: &str) -> Result<()> {
+        self.wipe(node, to)?;
+        run(Command::new("cp").arg("-a").arg(self.path(node, from).join(".")).arg(self.path(node, to)))
+    }
+
     /// Unmounts a volume under a running container: `path` is the container's own, such as `/data/data`, and
     /// `pid` a process of the container.
     pub fn unmount_in_pod(pid: Pid, path: &str) -> Result<()> {

@@ -98,6 +98,8 @@ async fn switch(bed: &Bed, report: &str) -> Result<()> {
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
         "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+        // The members request no CPU. With a higher weight, the operator would starve the one on its Node.
+        "resources": {"requests": {"cpu": "1m"}},
     });
     std::fs::write(&values, own.to_string())?;
     follow(bed, report, &[text(&tools::chart()), "--values", text(&values)]).await

@@ -38,7 +38,7 @@ pub struct Fixture {
     pub removed: Option<String>,
     /// The `dataSourceRef` in the manifests.
     pub source: Option<Value>,
-    access: Option<(Vec<String>, Load)>,
+    pub access: Option<(Vec<String>, Load)>,
 }
 
 impl Fixture {

@@ -7,7 +7,7 @@ use super::fixture::{Fixture, Kind, REMOVED};
 use crate::steps::{Result, WITHIN, eventually};
 
 /// The index of the member that is lost. It is always the same, so the others keep every object without a proof in between.
-const LOST: usize = 1;
+pub const LOST: usize = 1;
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl Fixture {
     }
 
     /// Leaves nothing of the site but its disks.
-    async fn lose_kubernetes(&self) -> Result<()> {
+    pub async fn lose_kubernetes(&self) -> Result<()> {
         let admin = &self.admin;
         self.follow("What to keep", 0).await?;
         admin.kubectl(&format!("delete namespace {} --timeout=10m", admin.site.namespace)).await?;

@@ -1,6 +1,7 @@
 //! A site comes back from its disks and its manifests after its Kubernetes objects were lost. The tests run the commands of the page
 //! "Back up and restore", and read every object back with the credentials from before.
 
+mod disks;
 mod fixture;
 mod losses;
 
@@ -27,7 +28,10 @@ pub fn suite() -> Suite {
 
 async fn a_site_with_a_dead_member_comes_back_on_a_new_kubernetes(bed: Arc<Bed>) -> TestResult {
     let mut fixture = Fixture::begin(bed, "objects", Kind::Group, 3).await?;
+    fixture.rehearse_a_restore().await?;
     fixture.survive(Disaster::NewKubernetes, Some(Loss::Dead)).await?;
+    fixture.refuse_the_replaced_disk().await?;
+    fixture.refuse_blocks_without_metadata().await?;
     fixture.end().await
 }
 

@@ -23,6 +23,7 @@ mod nodes;
 pub(super) mod operations;
 mod operator;
 pub(super) mod rebuild;
+mod returns;
 mod site;
 mod trust;
 pub(super) mod volumes;
@@ -40,6 +41,7 @@ pub(super) enum Topic {
     Nodes,
     Site,
     Volumes,
+    Returns,
     Edits,
     Access,
     Operator,
@@ -48,8 +50,8 @@ pub(super) enum Topic {
 
 impl Topic {
     /// The topics of which a plan draws two.
-    pub(super) const OF_THE_SITE: [Self; 6] =
-        [Self::Operations, Self::Nodes, Self::Site, Self::Volumes, Self::Edits, Self::Access];
+    pub(super) const OF_THE_SITE: [Self; 7] =
+        [Self::Operations, Self::Nodes, Self::Site, Self::Volumes, Self::Returns, Self::Edits, Self::Access];
 
     pub(super) fn actions(self) -> &'static [Action] {
         match self {
@@ -57,6 +59,7 @@ impl Topic {
             Self::Nodes => nodes::ALL,
             Self::Site => site::ALL,
             Self::Volumes => volumes::ALL,
+            Self::Returns => returns::ALL,
             Self::Edits => edits::ALL,
             Self::Access => access::ALL,
             Self::Operator => operator::ALL,

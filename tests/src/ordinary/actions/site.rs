@@ -20,14 +20,14 @@ pub(super) const ALL: &[Action] = &[
 ];
 
 /// What a backup tool leaves out of an object.
-const STRIP: &str = "del(.status, (.metadata | .uid, .resourceVersion, .ownerReferences, .managedFields, .creationTimestamp))";
+pub(super) const STRIP: &str = "del(.status, (.metadata | .uid, .resourceVersion, .ownerReferences, .managedFields, .creationTimestamp))";
 
 /// Like Velero, so that Flux can still remove the fields that it had set.
 const RESTORE_FIELD_OWNERS: &str = r#"jq -r '.items[] | select(.kind | startswith("Garage")) | .kind as $kind | .metadata
   | "kubectl -n \(.namespace) patch \($kind) \(.name) --type=merge -p \({metadata: {managedFields}} | tojson | @sh)"' whole.json | sh"#;
 
 /// Makes sure that the deletion of the site does not ask for its claims, and announces the outage.
-async fn prepare_deletion(world: &mut World) -> Result<bool> {
+pub(super) async fn prepare_deletion(world: &mut World) -> Result<bool> {
     let retain = json!({"storage": {"pvcRetentionPolicy": {"whenDeleted": "Retain"}}});
     let deletes = world.spec("/storage/pvcRetentionPolicy/whenDeleted") == "Delete";
     if !world.has_site() || world.cluster().await?["metadata"].get("deletionTimestamp").is_some() {
