@@ -155,17 +155,21 @@ kubectl -n {namespace} get secrets,configmaps,pvc,{workloads}garagenodes,garagec
         .run(&format!("kubectl -n {drill} wait garagecluster/{SITE} --for=condition=Ready --timeout=2m"))
         .await?;
     let originals = world.site.members(&world.bed).await?;
-    for copy in (Site { namespace: drill.clone(), ..world.site.clone() }).members(&world.bed).await? {
-        let Ok(site) = world.site_as_known_to(&copy).await else { continue };
-        let status = site.admin_get(&copy, "GetClusterStatus").await?;
-        let up = status["nodes"].as_array().into_iter().flatten().filter(|node| node["isUp"] == true);
-        let addresses: Vec<&str> = up.filter_map(|node| node["addr"].as_str()).collect();
-        world.recorder.note(&format!("# the copy of {} is connected to {addresses:?}", copy.pod));
-        if let Some(original) = originals.iter().find(|it| addresses.contains(&&*format!("{}:3901", it.ip))) {
-            world.recorder.fail(
-                Invariant::Data,
-                format!("the copy of {} has joined the original {}", copy.pod, original.pod),
-            );
+    let copies = Site { namespace: drill.clone(), ..world.site.clone() }.members(&world.bed).await?;
+    // Garage shows one address for each identity, so either side may have the trace. The copy's roles get the tags of its namespace.
+    for (members, others, tag) in
+        [(&originals, &copies, Some(format!("/{drill}"))), (&copies, &originals, None)]
+    {
+        for member in members {
+            let Ok(site) = world.site_as_known_to(member).await else { continue };
+            let status = site.admin_get(member, "GetClusterStatus").await?.to_string();
+            let mut traces = others.iter().map(|other| format!("\"{}:3901", other.ip)).chain(tag.clone());
+            if let Some(trace) = traces.find(|trace| status.contains(trace)) {
+                world.recorder.fail(
+                    Invariant::Data,
+                    format!("the copy has joined the original: {} knows {trace}", member.pod),
+                );
+            }
         }
     }
     let removal = format!(
