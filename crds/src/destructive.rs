@@ -39,6 +39,23 @@ pub fn snapshot_directory<'m>(
     ))
 }
 
+/// Whether a Garage that runs with this snapshot directory may have deleted data. It spares names of up to eight characters, such as those
+/// at the top of a data disk and in `/data`.
+pub fn has_deleted_data<'m>(directory: &str, data_mounts: impl IntoIterator<Item = &'m str>) -> bool {
+    let path = clean_path(&format!("/{directory}"));
+    let mounts: Vec<String> = data_mounts.into_iter().map(|mount| clean_path(&format!("/{mount}"))).collect();
+    let is_spared = |mount: &str| {
+        below(mount, &path).is_none_or(|rest| rest.split('/').next().is_some_and(|name| name.len() <= 8))
+    };
+    let is_above_disks = path != METADATA_MOUNT
+        && mounts.iter().map(String::as_str).chain([METADATA_MOUNT]).any(|it| below(it, &path).is_some());
+    if is_above_disks {
+        !mounts.iter().all(|mount| is_spared(mount))
+    } else {
+        snapshot_directory(directory, mounts.iter().map(String::as_str)).is_some()
+    }
+}
+
 /// Why Garage must not use this block size, with the next step.
 pub fn block_size(bytes: u64) -> Option<String> {
     (bytes < SMALLEST_BLOCK).then(|| {
@@ -52,6 +69,13 @@ pub fn block_size(bytes: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_directory_with_long_names_has_lost_data() {
+        let has_lost = |directory| has_deleted_data(directory, ["/data/data", "/mnt/second-disk/"]);
+        assert!(["/data/metadata/", "/data/data/0a/1b", "/mnt"].into_iter().all(has_lost));
+        assert!(!["/", "/data", "/data/data", "/mnt/second-disk", "/data/data/s"].into_iter().any(has_lost));
+    }
 
     #[test]
     fn a_snapshot_directory_is_refused_wherever_garage_has_other_files() {

@@ -9,8 +9,8 @@ use crate::removal::fit::{Disk, Holder};
 use crate::units::coarse_size;
 use crate::v1beta2::GarageCluster;
 
-/// N157: the Nodes on which the new disks of `member` must not be, each with the member that is there. There are none on a site whose
-/// members already share a Node.
+/// N157: the Nodes on which the new disks of `member` must not be, each with the member that is there. A member can stay on a Node
+/// that it already shares.
 pub fn occupied_nodes<'n>(
     cluster: &GarageCluster,
     nodes: impl IntoIterator<Item = &'n GarageNode>,
@@ -19,12 +19,9 @@ pub fn occupied_nodes<'n>(
     let with_role = nodes.into_iter().filter(|node| node.status.as_ref().is_some_and(|it| it.in_layout));
     let placed: Vec<(&str, MemberName)> =
         with_role.filter_map(|node| Some((node.identity_node()?, node.member()?))).collect();
-    let is_shared = placed.iter().map(|(node, _)| node).collect::<BTreeSet<_>>().len() < placed.len();
+    let own = placed.iter().find(|(_, it)| it == member).map(|(node, _)| *node);
     let confirmed = cluster.annotation(SHARE_NODE).map(str::trim);
-    placed
-        .into_iter()
-        .filter(|(node, other)| !is_shared && other != member && Some(*node) != confirmed)
-        .collect()
+    placed.into_iter().filter(|(node, _)| ![own, confirmed].contains(&Some(*node))).collect()
 }
 
 /// Why a member does not go to an occupied Node, and how to confirm it.
@@ -33,6 +30,13 @@ pub fn sharing(node: &str, other: &MemberName) -> String {
         "{other} runs on Node {node}, and two members on one Node would fail together. Use another Node, or accept that with the \
          annotation {SHARE_NODE}={node}"
     )
+}
+
+/// The warning for a higher factor if two of these Nodes, one for each member, are the same.
+pub fn shared_node<'n>(nodes: impl IntoIterator<Item = &'n str>) -> Option<String> {
+    let mut seen = BTreeSet::new();
+    let node = nodes.into_iter().find(|node| !seen.insert(*node))?;
+    Some(format!("several members run on Node {node}, so their copies would be lost together"))
 }
 
 /// Where the disks of the members are, by the name of each [`Holder`].
@@ -144,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_of_the_other_members_are_occupied_unless_the_site_shares_nodes_or_one_is_confirmed() {
+    fn the_nodes_of_the_other_members_are_occupied_unless_the_member_shares_one_already_or_it_is_confirmed() {
         let occupied = |homes: [&str; 3], confirmed: &str| {
             let nodes = homes.iter().enumerate().map(|(index, home)| {
                 json!({
@@ -163,6 +167,7 @@ mod tests {
         };
         assert_eq!(occupied(["a", "b", "c"], ""), "bc");
         assert_eq!(occupied(["a", "b", "c"], "b"), "c");
-        assert_eq!(occupied(["a", "b", "b"], ""), "");
+        assert_eq!(occupied(["a", "b", "b"], ""), "b");
+        assert_eq!(occupied(["b", "b", "c"], ""), "c");
     }
 }

@@ -180,7 +180,7 @@ pub(crate) fn fits(cluster: &GarageCluster, node: &GarageNode, wanted: &Volumes)
         {
             return Err(format!(
                 "{} has about {} of data, and the file system that would hold its old and its new volume has {} free; free space, or \
-                 change only the StorageClass first",
+                 first change only the StorageClass, to one on another disk",
                 name(node),
                 coarse_size(stored.into()),
                 coarse_size(disk.available.into())

@@ -70,10 +70,11 @@ impl Place {
             && self.authorities.is_disjoint(&other.authorities)
     }
 
-    /// A code that allows nothing in another place, although a backup carries the annotation there.
+    /// A code that allows nothing in another place, although a backup carries the annotation there. It leaves the UID out, which changes
+    /// when the operator updates a restored Pod template.
     fn code(&self, prefix: &str, subject: &str) -> String {
-        let Self { namespace, name, uid, authorities } = self;
-        format!("{prefix}-{:.12}", h16(&format!("{namespace} {name} {uid} {authorities:?} {subject}")))
+        let Self { namespace, name, authorities, .. } = self;
+        format!("{prefix}-{:.12}", h16(&format!("{namespace} {name} {authorities:?} {subject}")))
     }
 }
 
@@ -236,8 +237,11 @@ fn moved_from(id: NodeId, disks: &Disks, here: &Place, list: Option<&List>) -> O
         // The disk has never been checked, so only its role says where it comes from.
         let cluster = ClusterId::new(here.namespace.clone(), here.name.clone(), here.uid.clone());
         let tags = [cluster.cluster_tag(), format!("{}{}", tag::CLUSTER_UID, here.uid)];
-        let is_foreign = disks.roles.get(&id).is_some_and(|own| contradict(own, &tags));
-        return (is_foreign && !is_resident).then(|| "another GarageCluster".to_owned());
+        let own = disks.roles.get(&id).map(Vec::as_slice).unwrap_or_default();
+        // A role that was assigned by hand has no tags, so only the list shows that its member is at home.
+        let is_unknown = list.is_some() && !disks.roles.is_empty() && !tags.iter().all(|it| own.contains(it));
+        return ((contradict(own, &tags) || is_unknown) && !is_resident)
+            .then(|| "another GarageCluster, or an unknown one".to_owned());
     };
     let name = format!("GarageCluster {}/{}", earlier.namespace, earlier.name);
     if earlier.is_in_another_kubernetes(here) {

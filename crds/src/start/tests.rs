@@ -31,6 +31,11 @@ fn unchecked() -> Disks {
     Disks { identity: Some(OWN), content: Content::Metadata, roles, memory: Memory::default() }
 }
 
+/// The same, with roles that were assigned by hand.
+fn untagged() -> Disks {
+    Disks { roles: [OWN, PEER].map(|id| (id, Vec::new())).into(), ..unchecked() }
+}
+
 fn start(disks: &mut Disks, here: &Place, list: &List, has_fixed_peers: bool) -> Decision {
     let decision = decide(disks, here, Some(list), has_fixed_peers, now());
     if let Some(memory) = &decision.memory {
@@ -95,6 +100,7 @@ fn blocks_beside_empty_metadata_are_still_reported_when_the_next_start_finds_a_d
 #[case::to_another_kubernetes(checked(), place("objects", "first", &["two"]))]
 #[case::before_the_first_check(unchecked(), place("drill", "first", &["one"]))]
 #[case::applied_again_before_the_first_check(unchecked(), place("objects", "second", &["one"]))]
+#[case::without_tags(untagged(), place("drill", "first", &["one"]))]
 fn a_copy_forgets_its_peers_once_or_waits_if_it_would_find_them_again(
     #[case] disks: Disks,
     #[case] there: Place,
@@ -127,12 +133,22 @@ fn a_member_that_kept_running_under_a_new_garage_cluster_has_not_moved() {
         residents: [OWN].into(),
         ..List::default()
     };
-    for disks in [checked(), unchecked()] {
+    for disks in [checked(), unchecked(), untagged()] {
         let start_in =
             |namespace| start(&mut disks.clone(), &place(namespace, "second", &["one"]), &list, true);
         assert_eq!(start_in("objects").report.refusal, None);
         assert!(start_in("drill").report.refusal.is_some());
     }
+}
+
+#[test]
+fn a_confirmation_outlasts_the_update_of_a_restored_template() {
+    let refused = start(&mut checked(), &place("drill", "first", &["one"]), &List::default(), true);
+    let confirmed = allowing(&refused, &List::default());
+    assert_eq!(
+        start(&mut checked(), &place("drill", "second", &["one"]), &confirmed, true).report.refusal,
+        None
+    );
 }
 
 #[test]

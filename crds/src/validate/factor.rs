@@ -212,12 +212,8 @@ fn of_site(
     let nodes: Vec<_> = site.nodes.iter().collect();
     let members = fit::check_site(&cluster, &nodes, request, may_gain_members)?;
     let mut warnings = vec![format!("{RAISE_FACTOR}: {}", fit::downtime(&cluster, request, members.len()))];
-    let mut seen = std::collections::BTreeSet::new();
-    if let Some(node) = nodes.iter().filter_map(|node| node.last_node()).find(|node| !seen.insert(*node)) {
-        warnings.push(format!(
-            "{RAISE_FACTOR}: several members run on Node {node}, so their copies would be lost together"
-        ));
-    }
+    let shared = crate::placement::shared_node(nodes.iter().filter_map(|node| node.last_node()));
+    warnings.extend(shared.map(|why| format!("{RAISE_FACTOR}: {why}")));
     let zones = fit::zones(&members);
     if (2..usize::from(request.to)).contains(&zones) {
         warnings.push(format!(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, snapshot_directory};
+use holdfast_crds::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_deleted_data};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, annotation::cluster::RPC_IDENTITY_SHA256};
 use holdfast_crds::spec::UpdateStrategyType;
@@ -126,11 +126,8 @@ fn deleted_files(view: &KubernetesView, pod: &Pod) -> Option<String> {
     let directory =
         value.map_or(Some(DEFAULT_SNAPSHOT_DIRECTORY.to_owned()), |it| serde_json::from_str(it).ok())?;
     let mounts = spec.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten());
-    snapshot_directory(
-        &directory,
-        mounts.filter(|it| is_data_volume(&it.name)).map(|it| it.mount_path.as_str()),
-    )?;
-    Some(format!(
+    let data = mounts.filter(|it| is_data_volume(&it.name)).map(|it| it.mount_path.as_str());
+    has_deleted_data(&directory, data).then(|| format!(
         "it runs with the snapshot directory {directory:?}, in which Garage deletes its own files, so its database may exist only \
          until it stops. See 'Garage has deleted its own files' in the manual"
     ))

@@ -26,8 +26,11 @@ pub(super) fn has_stalled(change: &FactorChange, facts: &Facts<'_>) -> bool {
 /// The condition of a recorded change. `waits_for` says what its phase waits for.
 pub(super) fn of(change: &FactorChange, waits_for: &str, facts: &Facts<'_>) -> Condition {
     let FactorChange { from, to, phase, .. } = change;
+    // N158: admission cannot warn of the members that the request itself creates.
+    let nodes = facts.members.iter().flatten().filter_map(|member| member.node.as_deref());
+    let note = holdfast_crds::placement::shared_node(nodes).map(|why| format!("; {why}")).unwrap_or_default();
     let (reason, state) = match phase {
-        Phase::Completed => return Condition::yes(Reason::Completed, completed(change)),
+        Phase::Completed => return Condition::yes(Reason::Completed, completed(change) + &note),
         Phase::RolledBack => {
             let message =
                 format!("the change to factor {to} was withdrawn, and the members run with factor {from}");
@@ -49,7 +52,7 @@ pub(super) fn of(change: &FactorChange, waits_for: &str, facts: &Facts<'_>) -> C
         }
         Phase::RollingBack => (Reason::RollingBack, "clients are served again as the members return"),
     };
-    let message = format!("factor {from} to {to}, phase {phase} ({state}): {waits_for}");
+    let message = format!("factor {from} to {to}, phase {phase} ({state}): {waits_for}{note}");
     if has_stalled(change, facts) {
         Condition::no(Reason::Stalled, format!("no progress since {}: {message}", change.progress_at))
     } else {

@@ -129,6 +129,12 @@ fn begin(facts: &Facts<'_>, request: FactorRequest) -> Result<FactorChange, Stri
             why.unwrap_or_else(|| "no member has run yet; set spec.replication.factor without it".to_owned())
         );
     }
+    // F7: no change can have begun on a federated site, and resuming one would give it a layout of its own.
+    if let Some(fact) = holdfast_crds::removal::federation(cluster) {
+        return Err(format!(
+            "{fact}, so the site is federated; remove the annotation, also from the manifest in Git"
+        ));
+    }
     // X10: missing claims do not show that the site is new, so it starts closed.
     let old_copies = Some(fit::acknowledged_copies(cluster, request.from));
     let evidence = FactorEvidence { is_recovered: true, old_copies, ..FactorEvidence::default() };

@@ -115,8 +115,10 @@ impl<'a> Facts<'a> {
             })
             .collect();
         let is_here = |id: &NodeId| site.pods.contains_key(id) || members.iter().any(|it| it.id == Some(*id));
-        let has_other_sites =
-            site.site_role != super::SiteRole::Unset && locality::runs_elsewhere(core, is_here);
+        // F7: without a role in a federation, a node that is not known yet is more likely one of the site's own.
+        let knows_members = !members.is_empty() && members.iter().all(|member| member.id.is_some());
+        let has_other_sites = (site.site_role != super::SiteRole::Unset || knows_members)
+            && locality::runs_elsewhere(core, is_here);
         let place = if site.alone {
             locality::among(&core.layout, &members.iter().filter_map(|member| member.id).collect())
         } else {

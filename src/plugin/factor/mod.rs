@@ -261,7 +261,7 @@ pub fn verdict(site: &Site) -> Verdict {
         Some((FactorPhase::Completed, done)) if request.is_none_or(|it| it == done) => {
             Verdict::Reached(reported.map(words).unwrap_or_default())
         }
-        Some((FactorPhase::RolledBack, _)) if request.is_none() => {
+        Some((FactorPhase::RolledBack, undone)) if request.is_none_or(|it| it.to == undone.from) => {
             Verdict::Reached(reported.map(words).unwrap_or_default())
         }
         Some((FactorPhase::Completed | FactorPhase::RolledBack, _)) | None if is_unseen => {

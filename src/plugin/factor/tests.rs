@@ -30,6 +30,7 @@ fn a_rollback_sets_the_old_factor_and_is_refused_once_the_layout_may_be_applied(
 fn the_end_of_an_earlier_change_does_not_answer_a_new_request() {
     let is_reached = |request, phase| matches!(verdict(&site(request, Some(phase), 3)), Verdict::Reached(_));
     assert!(is_reached(Some("2-to-3"), "Completed") && is_reached(None, "RolledBack"));
+    assert!(is_reached(Some("1-to-2"), "RolledBack"), "a revert in Git restores the request before it");
     assert!(
         !is_reached(Some("3-to-4"), "Completed")
             && !is_reached(Some("2-to-3"), "RolledBack")

@@ -96,16 +96,15 @@ pub fn amended(site: &Site, stored: &Record, arguments: &Arguments, now: Time) -
     // New claims that wait for a Node can still be sent to another one.
     let may_move = stored.step <= Step::NewDisks && !stored.swap().is_tied_to_node();
     let moved = Record { to_node: arguments.to_node.clone(), ..stored.clone() };
-    if let Some(flag) =
-        changed_flag(if may_move { &moved } else { stored }, arguments).filter(|_| !stored.is_untouched())
-    {
+    let changed = changed_flag(if may_move { &moved } else { stored }, arguments);
+    if let Some(flag) = changed.filter(|_| !stored.is_untouched()) {
         return refuse(format!(
             "{flag} differs from the replacement that is in progress (--new {}), whose disks are already being changed. Resume it with \
              `{command}`, or end it with `{command} --cancel`",
             stored.new
         ));
     }
-    if let Some(flag) = changed_flag(stored, arguments).filter(|_| stored.is_rebuild) {
+    if let Some(flag) = changed.filter(|_| stored.is_rebuild) {
         return refuse(format!(
             "{flag} does not apply, because this is the turn of {} in a rolling rebuild. End the turn with `{command} --cancel` first",
             stored.member

@@ -500,15 +500,10 @@ impl Facts {
     fn placement(&self) -> String {
         match (self.record.swap().to_node, self.machine) {
             (Some(node), _) => format!("They must be on Node {node}."),
-            (None, Machine::Ready | Machine::Down) if self.record.is_rebuild => {
-                format!(
-                    "They wait for the member's Node {}, which must be Ready and uncordoned.",
-                    self.node()
-                )
-            }
             (None, Machine::Ready | Machine::Down) => format!(
-                "They wait for the member's Node {}, which must be Ready and uncordoned; to move the member, add --to-node NODE.",
-                self.node()
+                "They wait for the member's Node {}, which must be Ready and uncordoned; to move the member, run `{} --to-node NODE`.",
+                self.node(),
+                self.command()
             ),
             (None, _) => format!(
                 "They must be on a Node without another member, unless the annotation {} names it.",

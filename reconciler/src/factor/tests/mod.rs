@@ -414,3 +414,20 @@ fn a_resumed_change_makes_no_layout_for_blocks_that_no_database_knows() {
     world.found_blocks = None;
     assert_eq!(world.says(1).0, Phase::Applying);
 }
+
+#[test]
+fn a_follower_that_is_created_with_an_old_request_makes_no_layout() {
+    let mut world = World::new(1, 3, 3, 3);
+    (world.cluster.status, world.running) = (None, None);
+    world.cluster.spec.layout_management = serde_json::from_str(r#"{"siteRole": "Follower"}"#).unwrap();
+    let decision = world.after(1);
+    assert_eq!((decision.record, decision.condition.unwrap().reason), (None, Reason::Refused));
+}
+
+#[test]
+fn the_condition_says_when_members_share_a_node() {
+    let mut world = World::new(1, 3, 1, 3);
+    assert!(!world.says(1).1.contains("lost together"));
+    world.members.iter_mut().for_each(|member| member.node = Some("kn-1".to_owned()));
+    assert!(world.says(1).1.contains("several members run on Node kn-1"));
+}

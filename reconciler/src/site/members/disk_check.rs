@@ -1,7 +1,7 @@
 //! What the check of the disks has reported in the members' Pods.
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::MemberName;
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
 use holdfast_crds::names::h16;
 use holdfast_crds::start::Report;
@@ -9,10 +9,11 @@ use holdfast_crds::status::Time;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
+use super::identity;
 use crate::observe::{KubernetesView, Role};
 use crate::site::problem::Problem;
 use crate::site::render::disk_check::CHECK_DISKS;
-use crate::site::{Input, pods};
+use crate::site::{Input, Memory, pods};
 
 /// The report of the last run that has ended.
 pub(crate) fn report(pod: &Pod) -> Option<Report> {
@@ -59,6 +60,13 @@ impl<'v> FoundBlocks<'v> {
 
     /// What an administrator must decide.
     pub(crate) fn message(&self) -> String {
+        let (advice, code) = (self.advice(), &self.code);
+        format!(
+            "{advice}. Only if those blocks may be deleted, set the annotation {ACCEPT_METADATA_LOSS}={code}"
+        )
+    }
+
+    fn advice(&self) -> String {
         let mut members: Vec<String> =
             self.pods.iter().filter_map(|(pod, _)| Some(pods::member_of(pod)?.to_string())).collect();
         members.sort();
@@ -67,24 +75,46 @@ impl<'v> FoundBlocks<'v> {
         members.extend((more > 0).then(|| format!("{more} more")));
         format!(
             "the data disks of {} hold blocks, but their metadata disks were empty, so the site gets no first layout and no blocks \
-             repair. Give the members their old metadata disks; see 'Blocks without metadata' in the manual. Only if those blocks may be \
-             deleted, set the annotation {ACCEPT_METADATA_LOSS}={}",
-            members.join(", "),
-            self.code
+             repair. Give the members their old metadata disks; see 'Blocks without metadata' in the manual",
+            members.join(", ")
         )
     }
 }
 
-/// N151: the blocks that keep a site without a layout from getting its first.
+/// N151: the blocks that keep a site without a layout from getting its first. While a change of the factor has set the layout aside,
+/// Garage's answers are withheld, and that change decides.
 pub(crate) fn before_first_layout<'v>(input: &Input<'v>) -> Option<FoundBlocks<'v>> {
-    input
-        .observation
-        .garage
-        .core
-        .as_ref()
-        .ok()
-        .filter(|core| !core.layout.roles.values().any(Role::is_storage))?;
-    FoundBlocks::read(&input.observation.kubernetes).filter(|found| !found.is_accepted)
+    let (view, garage) = (&input.observation.kubernetes, &input.observation.garage);
+    garage.core.as_ref().ok().filter(|core| !core.layout.roles.values().any(Role::is_storage))?;
+    FoundBlocks::read(view).filter(|found| !found.is_accepted)
+}
+
+/// N151: what to do if no member has its recorded identity any more. Garage's answers are then refused as outdated.
+pub(crate) fn on_every_member(input: &Input<'_>) -> Option<String> {
+    let view = &input.observation.kubernetes;
+    let found = FoundBlocks::read(view).filter(|_| input.observation.garage.core.is_err())?;
+    let is_all = found.pods.len() == view.pods.len()
+        && found.pods.iter().all(|(pod, _)| contradicts_record(pod, input.memory, view));
+    is_all.then(|| {
+        format!(
+            "{}. To give up the blocks instead, delete the GarageCluster and its GarageNodes, and apply them again",
+            found.advice()
+        )
+    })
+}
+
+/// The identity in a Pod: the one that Garage reports, or else the one that the check has read.
+pub(crate) fn identity_in(pod: &Pod, memory: &Memory) -> Option<NodeId> {
+    let running = identity::incarnation(pod).and_then(|run| memory.identities.get(&run).copied());
+    running.or_else(|| report(pod)?.identity)
+}
+
+/// Whether the GarageNode of the Pod's member records another identity than the one in the Pod.
+pub(crate) fn contradicts_record(pod: &Pod, memory: &Memory, view: &KubernetesView) -> bool {
+    let mut nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let record =
+        pods::member_of(pod).and_then(|name| nodes.find(|node| node.member().as_ref() == Some(&name)));
+    record.and_then(|node| node.node_id()).zip(identity_in(pod, memory)).is_some_and(|(old, new)| old != new)
 }
 
 /// Whether the identity in this Pod must not be recorded, because the member is meant to get its old metadata back.

@@ -1,18 +1,18 @@
 //! N151: whether blocks that a member found beside empty metadata may be all that is left of an earlier site.
 //!
-//! After an ordinary replacement of a metadata disk, the site's database is older than that finding. The oldest entry of the ledger
-//! shows its age.
+//! After an ordinary replacement of a metadata disk, the site's database is older than that finding. The entries of the ledger
+//! show its age.
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::facts::{self, Fact, Statement};
 use crate::garage::ledger::Entry;
 use crate::observe::KubernetesView;
-use crate::site::Memory;
 use crate::site::members::disk_check::{self, FoundBlocks};
-use crate::site::members::identity;
+use crate::site::{Memory, pods};
 
 /// What follows from such blocks.
 pub(crate) enum Unaccounted {
@@ -31,14 +31,12 @@ impl Unaccounted {
         let given_up: Vec<NodeId> = (facts::read(cluster, evidence).into_iter())
             .filter_map(|fact| (fact.statement == Statement::LossAccepted).then_some(fact.id))
             .collect();
-        let id_of = |pod: &Pod| {
-            let running = identity::incarnation(pod).and_then(|run| memory.identities.get(&run).copied());
-            running.or_else(|| disk_check::report(pod)?.identity)
-        };
-        found.pods.retain(|(pod, _)| id_of(pod).is_none_or(|id| !given_up.contains(&id)));
-        let first = found.pods.first()?.1.timestamp();
-        let own = evidence.ledger.iter().flatten().flatten().map(|stored| stored.created);
-        if own.chain(evidence.oldest_entry).any(|created| created < first) {
+        let id_of = |pod: &Pod| disk_check::identity_in(pod, memory);
+        found.pods.retain(|(pod, at)| {
+            id_of(pod).is_none_or(|id| !given_up.contains(&id))
+                && !is_known(pod, at.timestamp(), view, memory)
+        });
+        if found.pods.is_empty() {
             None
         } else if found.is_accepted {
             let entry =
@@ -61,4 +59,22 @@ impl Unaccounted {
             Self::Confirmed(_) => None,
         }
     }
+}
+
+/// Whether the database is older than the finding in this Pod, and was that of its member. An older entry alone does not show that: the
+/// members with two empty disks may have made a new site just before this one started.
+fn is_known(pod: &Pod, found_at: Timestamp, view: &KubernetesView, memory: &Memory) -> bool {
+    let evidence = &memory.evidence;
+    let mut older = evidence.ledger.iter().flatten().flatten().filter(|stored| stored.created < found_at);
+    let own_oldest = older.clone().map(|stored| stored.created).min();
+    if evidence.oldest_entry.is_some_and(|oldest| oldest < own_oldest.unwrap_or(found_at)) {
+        // The entry is that of another site of the federation, or of this one in another namespace.
+        return true;
+    }
+    // A replacement can give the data disks to a member with another name, and a member that was dead may have no entry.
+    let has_replaced = disk_check::contradicts_record(pod, memory, view)
+        || view.cluster.service().is_some_and(|service| service.replacement.is_some())
+        || !super::retired(view).is_empty();
+    let member = pods::member_of(pod).map(|name| Statement::Member(name.to_string()));
+    older.any(|stored| has_replaced || Fact::read(&stored.entry).map(|fact| fact.statement) == member)
 }

@@ -41,7 +41,7 @@ impl Fact {
     }
 
     /// A later release may add words at the end.
-    fn read(entry: &Entry) -> Option<Self> {
+    pub(super) fn read(entry: &Entry) -> Option<Self> {
         let mut words = entry.value.split(' ').map(str::to_owned);
         let uid = words.next()?;
         let statement = match entry.kind.as_str() {

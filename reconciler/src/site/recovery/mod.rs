@@ -220,7 +220,8 @@ impl<'a> Recovery<'a> {
     pub(crate) fn lost_metadata(&self, input: &Input<'_>) -> Option<Problem> {
         let why = match &self.unaccounted {
             Some(Unaccounted::Unconfirmed(why)) => why.clone(),
-            _ => disk_check::before_first_layout(input)?.message(),
+            _ => (disk_check::before_first_layout(input).map(|found| found.message()))
+                .or_else(|| disk_check::on_every_member(input))?,
         };
         Some(Problem::new(PoolsReason::BlocksWithoutMetadata, why))
     }

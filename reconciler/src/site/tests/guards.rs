@@ -138,14 +138,18 @@ fn only_a_writer_changes_a_layout_that_shows_another_site(#[values(false, true)]
     }
 }
 
-#[test]
-fn a_node_that_runs_elsewhere_is_remote_although_it_has_the_tags_of_the_writer() {
+#[rstest]
+fn a_node_that_runs_elsewhere_is_remote_although_it_has_the_tags_of_the_writer(
+    #[values(Some("Writer"), None)] role: Option<&str>,
+) {
     let (mut world, observe) = federated(true);
-    edit(&mut world, &json!({"layoutManagement": {"siteRole": "Writer"}}));
+    edit(&mut world, &json!({"layoutManagement": {"siteRole": role}}));
     let observation = observe(&world);
     let site = for_proof(&observation.kubernetes, &world.memory(&observation));
     let now = holdfast_crds::status::Time::new(now());
     let facts = Facts::read(&site, &observation.garage, now, &proof::Settings::default()).unwrap();
     assert!(facts.federated && !facts.local.contains(&id(0xee)));
-    assert!(!world.plan_on(&observation).condition.unwrap().message.contains("no GarageNode"));
+    // Without a `siteRole`, a lost GarageNode is just as likely.
+    let message = world.plan_on(&observation).condition.unwrap().message;
+    assert_eq!(message.contains("no GarageNode"), role.is_none(), "{message}");
 }

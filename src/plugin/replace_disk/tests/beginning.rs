@@ -265,6 +265,9 @@ fn new_volumes_wait_for_the_node_of_their_member_and_otherwise_avoid_those_of_th
     for machine in [Machine::DeclaredOff, Machine::Deleted] {
         assert_eq!(nodes(&site, &record.swap(), machine), Nodes::Except(vec!["kn-1", "kn-3"]));
     }
-    let moved = begin::amended(&site, &record, &arguments("n2 --to-node kn-4"), at(1)).unwrap();
-    assert_eq!(nodes(&site, &moved.swap(), Machine::Ready), Nodes::Only("kn-4"));
+    for is_rebuild in [false, true] {
+        let record = Record { is_rebuild, ..record.clone() };
+        let moved = begin::amended(&site, &record, &arguments("n2 --to-node kn-4"), at(1)).unwrap();
+        assert_eq!(nodes(&site, &moved.swap(), Machine::Ready), Nodes::Only("kn-4"));
+    }
 }

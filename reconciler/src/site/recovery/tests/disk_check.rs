@@ -1,5 +1,6 @@
 //! What the operator publishes for the check of the disks, and what it does with the reports.
 
+use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::cluster::{ACCEPT_METADATA_LOSS, ALLOW_START};
 use holdfast_crds::start::List;
 use jiff::SignedDuration;
@@ -250,4 +251,35 @@ fn a_member_that_keeps_running_under_a_new_garage_cluster_is_a_resident_until_it
     world.objects.retain(|target, _| target.kind != Kind::Pod);
     settle_reporting(&mut world, |_| None);
     assert!(list(&world).residents.is_empty());
+}
+
+#[test]
+fn a_member_that_brings_blocks_to_a_site_that_was_just_made_pauses_its_proofs() {
+    let mut world = checked(Members::Group);
+    let mut node = world.get(Kind::Node, "kn-4").unwrap().clone();
+    node["metadata"]["name"] = json!("kn-5");
+    world.put(Kind::Node, node);
+    world.disks.insert("kn-5".to_owned(), crate::testing::sim::pools::Disk { id: id(0x55), mounted: true });
+    world.edit(Kind::GarageCluster, NAME, |cluster| cluster["spec"]["storage"]["replicas"] = json!(5));
+    settle_reporting(&mut world, |node| (node == "kn-5").then_some(-1));
+    let reported = reported(&world);
+    assert!(reported.starts_with("BlocksWithoutMetadata") && pauses_proofs(&world), "{reported}");
+}
+
+#[test]
+fn empty_metadata_on_every_member_is_reported_although_the_answers_of_garage_are_outdated() {
+    for members in ALL {
+        let mut world = checked(members);
+        for (byte, disk) in (0xa0..).zip(world.disks.values_mut()) {
+            disk.id = id(byte);
+        }
+        world.objects.retain(|target, _| target.kind != Kind::Pod);
+        settle_reporting(&mut world, |_| Some(-1));
+        let mut observation = world.observe();
+        observation.garage = crate::observe::GarageView::not_observed(crate::observe::NotObserved {
+            what: "a current layout".to_owned(),
+        });
+        let condition = world.plan_on(&observation).condition.unwrap();
+        assert_eq!(condition.reason, PoolsReason::BlocksWithoutMetadata, "{}", condition.message);
+    }
 }
