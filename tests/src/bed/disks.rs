@@ -134,6 +134,14 @@ impl Disks {
         self.copy_files(node, from, to)
     }
 
+    /// Fails until Garage has saved the address of a peer on this metadata disk, which it does once a minute.
+    pub fn check_saved_peers(&self, node: &str, path: &str) -> Result<()> {
+        let file = self.path(node, path).join("peer_list");
+        let size = std::fs::metadata(&file).doing(|| format!("reading {}", file.display()))?.len();
+        // An identity has 32 bytes.
+        if size > 32 { Ok(()) } else { Err(Error::other(format!("{} has no peer", file.display()))) }
+    }
+
     /// Gives the disk at `to` exactly the files of the disk at `from`.
     pub fn copy_files(&self, node: &str, from: &str, to: &str) -> Result<()> {
         self.wipe(node, to)?;

@@ -65,6 +65,8 @@ impl Fixture {
         let (bed, site) = (&self.admin.bed, &self.admin.site);
         let mut volumes = Vec::new();
         for (index, node) in self.nodes.iter().enumerate() {
+            let metadata = claims::path(FIRST, "metadata");
+            eventually("saved peers", async || Ok(bed.disks.check_saved_peers(node, &metadata)?)).await?;
             self.duplicate(node, DRILL)?;
             for (text, (volume, _)) in
                 claims::manifest(node, DRILL)?.split("\n---\n").skip(1).zip(claims::VOLUMES)

@@ -272,7 +272,7 @@ fn a_new_identity_on_the_node_of_another_member_gets_its_role_only_after_a_confi
     world.kube.edit(Kind::GarageNode, MEMBER, |node| node["status"]["identityNode"] = json!("kn-4"));
     for _ in 0..20 {
         world.kube.edit(Kind::GarageNode, "site-a-storage-0", |node| {
-            node["status"]["identityNode"] = json!(SERVICED)
+            node["status"]["identityNode"] = json!(SERVICED);
         });
         world.turn();
     }

@@ -59,7 +59,7 @@ fn a_member_that_may_have_deleted_its_database_is_not_restarted() {
                 map["data"]["garage.toml"].as_str().unwrap()
             );
             world.edit(Kind::ConfigMap, map["metadata"]["name"].as_str().unwrap(), |it| {
-                it["data"]["garage.toml"] = text.into()
+                it["data"]["garage.toml"] = text.into();
             });
         }
         let plan = world.plan();

@@ -123,6 +123,11 @@ async fn old_disk(world: &mut World, mut pick: Pick) -> Result<()> {
 /// A backup tool restores the running site into another namespace, with its StatefulSets or without.
 async fn restore_copy(world: &mut World, mut pick: Pick) -> Result<()> {
     let Some(all) = Disks::of_all(world).await? else { return Ok(()) };
+    for disks in &all {
+        world
+            .retry(3 * MINUTE, || async { world.bed.disks.check_saved_peers(&disks.node, &disks.paths[0]) })
+            .await?;
+    }
     let (namespace, drill) = (world.site.namespace.clone(), format!("{}-drill", world.site.namespace));
     let mut objects = vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": drill}})];
     for (member, disks) in world.members.iter().zip(&all) {
@@ -139,9 +144,9 @@ async fn restore_copy(world: &mut World, mut pick: Pick) -> Result<()> {
         }
     }
     let workloads = if pick.coin() { "statefulsets," } else { "" };
-    let unbound = r#"del(.spec.volumeName) | if .kind == "PersistentVolumeClaim" then .metadata.annotations |= with_entries(select(.key | startswith("garage"))) end"#;
+    let unbound = r#"del(.spec.volumeName) | if .kind == "PersistentVolumeClaim" then .metadata.annotations |= with_entries(select(.key | startswith("garage"))) else . end"#;
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    world.run(&format!(
+    world.must(&format!(
         r#"set -e
 kubectl create -f - <<'EOF'
 {list}
@@ -156,6 +161,9 @@ kubectl -n {namespace} get secrets,configmaps,pvc,{workloads}garagenodes,garagec
         .await?;
     let originals = world.site.members(&world.bed).await?;
     let copies = Site { namespace: drill.clone(), ..world.site.clone() }.members(&world.bed).await?;
+    if copies.is_empty() {
+        return Err(Error::other("no member of the copy runs"));
+    }
     // Garage shows one address for each identity, so either side may have the trace. The copy's roles get the tags of its namespace.
     for (members, others, tag) in
         [(&originals, &copies, Some(format!("/{drill}"))), (&copies, &originals, None)]

@@ -55,7 +55,7 @@ fn settle_reporting(world: &mut World, found_hours_ago: impl Fn(&str) -> Option<
             let report = json!({"identity": world.disks[node].id, "blocksFoundAt": at});
             if pod["status"]["initContainerStatuses"].is_null() {
                 world.edit(Kind::Pod, pod["metadata"]["name"].as_str().unwrap(), |pod| {
-                    set_report(pod, &report)
+                    set_report(pod, &report);
                 });
             }
         }
