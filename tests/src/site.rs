@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt as _};
@@ -324,6 +325,16 @@ impl Site {
     /// The members to which the client Service sends requests.
     pub async fn serving_members(&self, bed: &Bed) -> Result<Vec<Member>> {
         self.members_with(bed, ",garage.rajsingh.info/api-serving").await
+    }
+
+    /// Where clients of the site's Service are sent.
+    pub async fn endpoints(&self, bed: &Bed) -> Result<Vec<IpAddr>> {
+        let slices: Api<EndpointSlice> = Api::namespaced(bed.client.clone(), &self.namespace);
+        let ours = ListParams::default().labels(&format!("kubernetes.io/service-name={}", self.name));
+        let slices = slices.list(&ours).await.doing(|| format!("listing the endpoints of {}", self.name))?;
+        let all = slices.items.into_iter().flat_map(|slice| slice.endpoints);
+        let ready = all.filter(|endpoint| endpoint.conditions.as_ref().and_then(|c| c.ready) != Some(false));
+        Ok(ready.flat_map(|endpoint| endpoint.addresses).filter_map(|address| address.parse().ok()).collect())
     }
 
     async fn members_with(&self, bed: &Bed, more_labels: &str) -> Result<Vec<Member>> {

@@ -14,9 +14,6 @@ use holdfast_tests::site::{Member, Pool, Site};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::Api;
-use kube::api::ListParams;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -61,7 +58,7 @@ impl Reader {
             while !stopped.is_cancelled() {
                 tokio::time::sleep(Duration::from_millis(200)).await;
                 // The API server may be busy; Garage's answers are what counts.
-                let Ok(now) = endpoints(&bed, &site).await else { continue };
+                let Ok(now) = site.endpoints(&bed).await else { continue };
                 since.retain(|endpoint, _| now.contains(endpoint));
                 for endpoint in &now {
                     let known = *since.entry(*endpoint).or_insert_with(Instant::now);
@@ -72,7 +69,7 @@ impl Reader {
                     answered.fetch_add(1, Ordering::Relaxed);
                     if let Err(why) = answer
                         // Clients no longer use an endpoint that was removed meanwhile.
-                        && let Ok(after) = endpoints(&bed, &site).await
+                        && let Ok(after) = site.endpoints(&bed).await
                         && after.contains(endpoint)
                     {
                         wrong.push(format!("{why}; endpoints: {after:?}"));
@@ -117,21 +114,11 @@ async fn right(store: &Store, endpoint: IpAddr) -> Result<(), String> {
     if got == content(OBJECT, 40_000) { Ok(()) } else { Err(format!("{endpoint} answered another object")) }
 }
 
-/// Where clients of the site's Service are sent.
-async fn endpoints(bed: &Bed, site: &Site) -> Result<Vec<IpAddr>, Error> {
-    let slices: Api<EndpointSlice> = Api::namespaced(bed.client.clone(), &site.namespace);
-    let ours = ListParams::default().labels(&format!("kubernetes.io/service-name={}", site.name));
-    let slices = slices.list(&ours).await.map_err(|error| Error::other(error.to_string()))?;
-    let all = slices.items.into_iter().flat_map(|slice| slice.endpoints);
-    let ready = all.filter(|endpoint| endpoint.conditions.as_ref().and_then(|c| c.ready) != Some(false));
-    Ok(ready.flat_map(|endpoint| endpoint.addresses).filter_map(|address| address.parse().ok()).collect())
-}
-
 /// Waits until clients are sent to exactly these Nodes.
 async fn sent_to(bed: &Bed, site: &Site, nodes: &[&str]) -> TestResult {
     let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
-        let (members, now) = (site.members(bed).await?, endpoints(bed, site).await?);
+        let (members, now) = (site.members(bed).await?, site.endpoints(bed).await?);
         let seen: Vec<&str> = members
             .iter()
             .filter(|member| now.contains(&member.ip))

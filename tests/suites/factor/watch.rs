@@ -33,6 +33,8 @@ pub struct Watched {
     pub admin: Admin,
     pub objects: Arc<Population>,
     load: Load,
+    /// The Nodes of the members that the site had before the change.
+    first_nodes: Vec<String>,
     stop: CancellationToken,
     /// Returns the wrong answers, and the number of correct ones.
     reader: Option<JoinHandle<(Vec<String>, usize)>>,
@@ -61,18 +63,34 @@ impl Watched {
         let members = admin.site.members(bed).await?;
         let objects = Population::write(Arc::new(admin.site.store(&members, "old").await?), objects).await?;
         let load = Load::new(Arc::new(admin.site.store(&members, "live").await?));
-        Ok(Self { admin, objects: Arc::new(objects), load, stop: CancellationToken::new(), reader: None })
+        let first_nodes = members.into_iter().map(|member| member.node).collect();
+        Ok(Self {
+            admin,
+            objects: Arc::new(objects),
+            load,
+            first_nodes,
+            stop: CancellationToken::new(),
+            reader: None,
+        })
     }
 
-    /// Writes and reads at the address of every Pod, so that no Service hides a wrong answer.
+    /// Writes and reads at the address of every Pod, so that no Service hides a wrong answer. Only a member that the change has added
+    /// may answer 403, because it starts without a role, and only while the Service sends no client to it.
     pub fn start_clients(&mut self) {
         self.load.run(Pace { pause: Duration::from_millis(500), ..Pace::default() });
         let (bed, site) = (self.admin.bed.clone(), self.admin.site.clone());
         let (objects, live, stop) = (self.objects.clone(), self.load.store().clone(), self.stop.clone());
+        let first_nodes = self.first_nodes.clone();
         self.reader = Some(tokio::spawn(async move {
             let (mut wrong, mut correct, mut number) = (Vec::new(), 0, 0);
             while !stop.is_cancelled() {
-                let endpoints: Vec<_> = site.members(&bed).await.iter().flatten().map(Member::s3).collect();
+                let (members, routed) =
+                    tokio::try_join!(site.members(&bed), site.endpoints(&bed)).unwrap_or_default();
+                let harmless: Vec<String> = (members.iter())
+                    .filter(|member| !first_nodes.contains(&member.node) && !routed.contains(&member.ip))
+                    .map(|member| format!("at {}: 403 Forbidden", member.s3()))
+                    .collect();
+                let endpoints: Vec<_> = members.iter().map(Member::s3).collect();
                 objects.store().set_endpoints(&endpoints);
                 live.set_endpoints(&endpoints);
                 let round = async {
@@ -80,6 +98,7 @@ impl Watched {
                         number = (number + 7919) % objects.keys();
                         match objects.read(number).await {
                             Reading::Correct => correct += 1,
+                            Reading::Wrong(why) if harmless.iter().any(|end| why.ends_with(end)) => {}
                             Reading::Wrong(why) => wrong.push(why),
                             Reading::Failed(_) => {}
                         }
