@@ -63,6 +63,9 @@ pub fn main(args: &Args) -> ExitCode {
         (None, Some(why)) => println!("Garage may start, but the check is incomplete: {why}"),
         (None, None) => println!("Garage may start"),
     }
+    if let Some(at) = report.blocks_found_at {
+        println!("At {at}, the metadata disk was empty while the data disks held blocks");
+    }
     // The file is never created: outside of a Pod there is none.
     let log = File::options().write(true).truncate(true).open(TERMINATION_LOG);
     if let Err(error) = log.and_then(|mut log| write!(log, "{}", serde_json::json!(report))) {
@@ -91,7 +94,9 @@ fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<
     let mut report = decision.report;
     if decision.sets_peers_aside {
         let peers = metadata.join(PEERS);
-        if_present(&peers, fs::rename(&peers, metadata.join(PEERS_ASIDE)))?;
+        if if_present(&peers, fs::rename(&peers, metadata.join(PEERS_ASIDE)))?.is_some() {
+            println!("The disk is a copy or has moved, so its saved peers are now in {PEERS_ASIDE}");
+        }
     }
     match decision.memory.map(|memory| store(metadata, &memory)) {
         None | Some(Ok(())) => {}

@@ -206,8 +206,16 @@ pub fn failed(error: &str, here: &Place, list: Option<&List>) -> Report {
 }
 
 fn unless_allowed(code: &str, why: &str, list: Option<&List>) -> Option<String> {
-    let is_allowed = list.is_some_and(|list| list.allowed.contains(code));
-    (!is_allowed).then(|| format!("{why}, add {code} to the annotation {ALLOW_START}, and delete the Pod"))
+    let allowed = list.map(|list| &list.allowed);
+    if allowed.is_some_and(|allowed| allowed.contains(code)) {
+        return None;
+    }
+    let other = allowed.and_then(BTreeSet::first);
+    let typo = other.map(|other| format!(". The annotation has '{other:.70}', but not this code"));
+    Some(format!(
+        "{why}, add {code} to the annotation {ALLOW_START}, and delete the Pod{}",
+        typo.unwrap_or_default()
+    ))
 }
 
 fn is_retired(id: NodeId) -> String {

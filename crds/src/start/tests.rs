@@ -71,7 +71,9 @@ fn the_right_disk_starts_and_is_written_only_once() {
 fn a_retired_identity_starts_only_if_it_is_named() {
     let list = List { retired: [OWN].into(), allowed: [PEER.to_string()].into(), ..List::default() };
     let refused = start(&mut checked(), &home(), &list, false);
-    assert!(refused.report.refusal.as_ref().unwrap().contains("replaced or removed (1111111111111111)"));
+    let refusal = refused.report.refusal.as_ref().unwrap();
+    assert!(refusal.contains("replaced or removed (1111111111111111)"), "{refusal}");
+    assert!(refusal.ends_with(&format!("has '{PEER}', but not this code")), "{refusal}");
     assert_eq!(start(&mut checked(), &home(), &allowing(&refused, &list), false).report.refusal, None);
 }
 

@@ -109,7 +109,9 @@ pub(super) fn decide(
         running: pools.running.as_ref().map(|running| running.replication_factor),
         is_managed: pools.rolling.is_some(),
         has_closed_pod: view.pods.iter().any(|pod| site::pods::is_closed(pod)),
-        found_blocks: FoundBlocks::read(view).filter(|found| !found.is_accepted).map(|found| found.message()),
+        found_blocks: FoundBlocks::read(view)
+            .filter(|found| !found.is_accepted())
+            .map(|found| found.message()),
         has_own_image: settings.own_image.is_some(),
         proof: state_of(proof),
         copies: &input.memory.factor_copies.now(),

@@ -42,8 +42,8 @@ pub(crate) struct FoundBlocks<'v> {
     pub(crate) pods: Vec<(&'v Pod, Time)>,
     /// The value of `accept-metadata-loss` that fits exactly these.
     code: String,
-    /// An administrator has set it.
-    pub(crate) is_accepted: bool,
+    /// The value that an administrator has set.
+    annotation: Option<&'v str>,
 }
 
 impl<'v> FoundBlocks<'v> {
@@ -54,15 +54,22 @@ impl<'v> FoundBlocks<'v> {
         pods.sort_by_key(|(_, at)| *at);
         let times: String = pods.iter().map(|(_, at)| at.to_string()).collect();
         let code = format!("blocks-{:.12}", h16(&times));
-        let is_accepted = view.cluster.annotation(ACCEPT_METADATA_LOSS).map(str::trim) == Some(&code);
-        (!pods.is_empty()).then_some(Self { pods, code, is_accepted })
+        let annotation = view.cluster.annotation(ACCEPT_METADATA_LOSS).map(str::trim);
+        (!pods.is_empty()).then_some(Self { pods, code, annotation })
+    }
+
+    /// Whether an administrator has given up exactly these blocks.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.annotation == Some(&self.code)
     }
 
     /// What an administrator must decide.
     pub(crate) fn message(&self) -> String {
         let (advice, code) = (self.advice(), &self.code);
+        let typo = self.annotation.map(|other| format!("; its value '{other:.40}' is not that code"));
         format!(
-            "{advice}. Only if those blocks may be deleted, set the annotation {ACCEPT_METADATA_LOSS}={code}"
+            "{advice}. Only if those blocks may be deleted, set the annotation {ACCEPT_METADATA_LOSS}={code}{}",
+            typo.unwrap_or_default()
         )
     }
 
@@ -86,7 +93,7 @@ impl<'v> FoundBlocks<'v> {
 pub(crate) fn before_first_layout<'v>(input: &Input<'v>) -> Option<FoundBlocks<'v>> {
     let (view, garage) = (&input.observation.kubernetes, &input.observation.garage);
     garage.core.as_ref().ok().filter(|core| !core.layout.roles.values().any(Role::is_storage))?;
-    FoundBlocks::read(view).filter(|found| !found.is_accepted)
+    FoundBlocks::read(view).filter(|found| !found.is_accepted())
 }
 
 /// N151: what to do if no member has its recorded identity any more. Garage's answers are then refused as outdated.

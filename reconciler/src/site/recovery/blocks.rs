@@ -38,7 +38,7 @@ impl Unaccounted {
         });
         if found.pods.is_empty() {
             None
-        } else if found.is_accepted {
+        } else if found.is_accepted() {
             let entry =
                 |id| Fact { id, uid: cluster.uid.clone(), statement: Statement::LossAccepted }.entry(cluster);
             Some(Self::Confirmed(found.pods.iter().filter_map(|(pod, _)| id_of(pod)).map(entry).collect()))
@@ -53,7 +53,7 @@ impl Unaccounted {
     pub(crate) fn objection(self) -> Option<String> {
         match self {
             Self::Undecided => Some(
-                "a member started with empty metadata beside its blocks, and the ledger in Garage has not been read yet".to_owned(),
+                "a member started with empty metadata beside its blocks, and the ledger in Garage has not been read. If that lasts, see NodeLocalPoolsReady".to_owned(),
             ),
             Self::Unconfirmed(why) => Some(why),
             Self::Confirmed(_) => None,

@@ -210,6 +210,9 @@ fn blocks_beside_empty_metadata_get_no_first_layout_until_their_loss_is_confirme
         // Otherwise, the old metadata would contradict the records.
         assert!(world.of(Kind::GarageNode).iter().all(|node| node["status"]["nodeId"].is_null()));
         let code = refusal.split_once("accept-metadata-loss=").unwrap().1.split(';').next().unwrap();
+        annotate(&mut world, ACCEPT_METADATA_LOSS, Some("true"));
+        world.settle();
+        assert!(reported(&world).contains("its value 'true' is not that code"), "{}", reported(&world));
         annotate(&mut world, ACCEPT_METADATA_LOSS, Some(code));
         world.settle();
         annotate(&mut world, ACCEPT_METADATA_LOSS, None);
