@@ -23,4 +23,4 @@ conda_garage=2.2.0
 conda_go=1.26
 
 # The commit with which tests/public-api.sh compares the libraries.
-api_baseline=26fbcb97
+api_baseline=ac180a78
