@@ -170,6 +170,24 @@ fn a_site_gains_its_evidence_without_a_restart_or_a_layout_version_and_writes_it
 }
 
 #[test]
+fn roles_that_a_deleted_garage_cluster_had_staged_are_applied_unless_they_differ() {
+    for (members, zone) in ALL.into_iter().flat_map(|it| [(it, None), (it, Some("elsewhere"))]) {
+        let mut world = members.settled();
+        for (id, mut role) in world.layout.roles.clone() {
+            role.tags.retain(|tag| !tag.starts_with("cluster-uid:"));
+            role.tags.push("cluster-uid:of-a-short-lived-cluster".to_owned());
+            role.zone = zone.map_or(role.zone, str::to_owned);
+            world.layout.staged.push(crate::observe::StagedChange { id, role: Some(role) });
+        }
+        prune(&mut world);
+        world.settle();
+        let expected = if zone.is_some() { "another client has staged" } else { "Converged" };
+        assert!(reported(&world).contains(expected), "{members:?}: {}", reported(&world));
+        assert_eq!(world.layout.staged.is_empty(), zone.is_none(), "{members:?}");
+    }
+}
+
+#[test]
 fn an_empty_member_on_a_new_kubernetes_is_offered_the_replacement_of_its_old_identity() {
     for (members, answers_first) in ALL.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut world = members.settled();

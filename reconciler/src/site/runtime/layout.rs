@@ -42,6 +42,16 @@ fn is_as_desired(site: &Site, role: &Role, wanted: &Role) -> bool {
         && strip(role, keep) == strip(wanted, keep)
 }
 
+/// Whether an earlier GarageCluster with this name staged the wanted role of a node that has one, and was deleted before it applied that.
+fn is_left_over(wanted: &StagedChange, staged: &StagedChange, core: &Core) -> bool {
+    let without_uid = |change: &StagedChange| {
+        let mut change = change.clone();
+        change.role.iter_mut().for_each(|role| role.tags.retain(|it| !it.starts_with(tag::CLUSTER_UID)));
+        change
+    };
+    core.layout.roles.contains_key(&staged.id) && same_change(&without_uid(wanted), &without_uid(staged))
+}
+
 /// Why the layout is not settled, apart from what is staged; `None`: it is.
 pub fn unsettled(core: &Core) -> Option<String> {
     let mut unstaged = core.clone();
@@ -94,7 +104,9 @@ pub(crate) fn plan(
         })
         .map(|(_, change)| change)
         .collect();
-    let is_ours = |have: &StagedChange| ours.iter().any(|(_, change)| same_change(change, have));
+    let is_ours = |have: &StagedChange| {
+        ours.iter().any(|(_, change)| same_change(change, have) || is_left_over(change, have, core))
+    };
     let foreign: Vec<String> =
         core.layout.staged.iter().filter(|have| !is_ours(have)).map(describe).collect();
     let staged_in_vain =
