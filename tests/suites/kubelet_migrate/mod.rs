@@ -139,7 +139,11 @@ async fn unchanged(admin: &Admin) -> Result<Vec<String>> {
         };
         format!("{} {} {} {version}", object["kind"], metadata["name"], metadata["uid"])
     };
-    Ok(all["items"].as_array().unwrap().iter().map(line).collect())
+    // This operator adds these ConfigMaps, and Garage reads neither.
+    let is_added = |object: &&Value| {
+        ["garage-disk-check", "garage-records"].iter().any(|name| object["metadata"]["name"] == *name)
+    };
+    Ok(all["items"].as_array().unwrap().iter().filter(|object| !is_added(object)).map(line).collect())
 }
 
 async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> TestResult {
