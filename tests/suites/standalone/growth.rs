@@ -45,6 +45,7 @@ async fn interrupted_growth() -> Result<Fixture, Error> {
     fixture.garages.nodes[DEAD].kill()?;
     garage(&fixture, 0, &format!("layout assign {added} -z here -c 1G")).await?;
     garage(&fixture, 0, "layout apply --version 3").await?;
+    fixture.wait_for_layout().await?;
     until("the dead node is down", async || Ok(!fixture.garages.client(0).status().await?.1[&dead].is_up))
         .await?;
     Ok(fixture)

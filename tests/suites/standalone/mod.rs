@@ -36,7 +36,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use garages::{Error, Garages, RPC_TIMEOUT, TOKEN};
+use garages::{Error, Garage, Garages, RPC_TIMEOUT, TOKEN};
 
 /// The timeout of a proof that has something to repair, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
@@ -184,6 +184,20 @@ impl Fixture {
         let mut command = program("verify", &self.garages.addresses(), &self.state(state));
         command.arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
         command
+    }
+
+    /// Waits until the first node's running peers have its layout, with its staged changes. Garage answers a change before it has
+    /// told the other nodes, and a command may read the layout from any of them.
+    pub async fn wait_for_layout(&self) -> Result<(), Error> {
+        let first = self.garages.client(0);
+        let (changed, (_, peers)) = (first.layout().await?, first.status().await?);
+        let is_connected = |node: &Garage| node.pid().is_some() && peers.contains_key(&node.id);
+        for (n, _) in self.garages.nodes.iter().enumerate().filter(|(_, node)| is_connected(node)) {
+            let client = self.garages.client(n);
+            stopping::until("each node has the layout", async || Ok(client.layout().await? == changed))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Repairs of blocks that each node lists.

@@ -74,6 +74,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
         }),
     };
     client.update_layout(&[role("there", &[])], None).await?;
+    fixture.wait_for_layout().await?;
     refused(
         verify(&nodes),
         3,
@@ -83,6 +84,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     // Restore the original state, but with an operator's tags.
     client.update_layout(&[role("here", &["cluster:site-a/objects", "cluster-uid:1"])], None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
+    fixture.wait_for_layout().await?;
     fixture.garages.wait_healthy().await?;
     let annotation = "garage.rajsingh.info/verify-redundancy";
     refused(verify(&nodes), 3, &["kubectl holdfast verify -n objects site-a", annotation]).await?;

@@ -113,6 +113,7 @@ async fn new_identity(version: &str) -> Result<Fixture, Error> {
         role: Some(Role { zone: "x".into(), ..role.clone() }),
     };
     client.update_layout(&[staged], None).await?;
+    fixture.wait_for_layout().await?;
     expect_output(
         replace(&fixture, &address, &["--yes"]),
         3,
@@ -120,6 +121,7 @@ async fn new_identity(version: &str) -> Result<Fixture, Error> {
     )
     .await?;
     admin_call(&fixture, "RevertClusterLayout", json!({})).await?;
+    fixture.wait_for_layout().await?;
     expect_output(replace(&fixture, &address, &[]), 2, &["Connected node", "Continue?", "--yes"]).await?;
     let (code, _, log) = answered(replace(&fixture, &address, &[]), "n").await?;
     assert!(code == Some(3) && log.contains("not confirmed"), "{log}");

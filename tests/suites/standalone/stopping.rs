@@ -113,6 +113,7 @@ async fn with_a_leaving_node() -> Result<Fixture, Error> {
     let (ids, leaving, client) = (ids(&fixture), &fixture.garages.nodes[3], fixture.garages.client(0));
     client.update_layout(&[StagedChange { id: leaving.id, role: None }], None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
+    fixture.wait_for_layout().await?;
     let refused = ["may-stop", &ids[3]];
     expect_output(&fixture, &refused, 3, &["no: "]).await?;
     until("the layout has settled", async || settled(&fixture).await).await?;
