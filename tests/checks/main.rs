@@ -12,6 +12,7 @@ mod image;
 mod install;
 mod leftovers;
 mod public_paths;
+mod report;
 mod startup;
 mod tiers;
 mod traces;

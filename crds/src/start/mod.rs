@@ -16,6 +16,8 @@ use crate::names::{ClusterId, h16, tag};
 use crate::status::Time;
 use crate::v1beta2::GarageCluster;
 
+/// The name of the init container, and of its volume with the list.
+pub const CHECK_DISKS: &str = "holdfast-check-disks";
 /// The file with the [`List`], and its key in the ConfigMap.
 pub const LIST_FILE: &str = "list.json";
 /// The file with the certificate authorities of the Kubernetes cluster, beside the list.

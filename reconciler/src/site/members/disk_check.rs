@@ -4,6 +4,7 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
 use holdfast_crds::names::h16;
+use holdfast_crds::start::CHECK_DISKS;
 use holdfast_crds::start::Report;
 use holdfast_crds::status::Time;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,7 +13,6 @@ use kube::ResourceExt as _;
 use super::identity;
 use crate::observe::{KubernetesView, Role};
 use crate::site::problem::Problem;
-use crate::site::render::disk_check::CHECK_DISKS;
 use crate::site::{Input, Memory, pods};
 
 /// The report of the last run that has ended.

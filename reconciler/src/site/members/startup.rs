@@ -2,6 +2,7 @@
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::start::CHECK_DISKS;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::ResourceExt as _;
@@ -11,7 +12,6 @@ use super::member::{Process, Profile};
 use crate::garage::Version;
 use crate::site::pods::garage_image;
 use crate::site::problem::Problem;
-use crate::site::render::disk_check::CHECK_DISKS;
 use crate::site::render::pod::POSTPONE_LIFECYCLE;
 
 /// How long a Pod may wait for its volumes before they are named as the cause.

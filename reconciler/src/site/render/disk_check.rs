@@ -2,14 +2,12 @@
 
 use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::start::{AUTHORITIES_FILE, LIST_FILE};
+use holdfast_crds::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE};
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde_json::{Value, json};
 
 use crate::site::desired::model::Site;
 
-/// The name of the init container, and of its volume with the list.
-pub(crate) const CHECK_DISKS: &str = "holdfast-check-disks";
 /// Where it mounts that volume.
 const LIST_MOUNT: &str = "/var/run/holdfast";
 /// The ConfigMap in which Kubernetes publishes its certificate authorities in every namespace.

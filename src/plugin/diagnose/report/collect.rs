@@ -67,6 +67,8 @@ pub(super) struct Collected {
     pub objects: Vec<(&'static str, Value)>,
     /// Each text with its path.
     pub texts: Vec<(String, String)>,
+    /// Each log with its path and its container.
+    pub logs: Vec<(String, String, String)>,
     /// What is missing, and why.
     pub omitted: Vec<String>,
     /// The values of the Secrets that the objects refer to.
@@ -375,12 +377,13 @@ impl Collector<'_> {
 
     /// Adds one log, as far as it can be read.
     async fn log(&self, path: String, pod: &Pod, params: LogParams) {
+        let container = params.container.clone().unwrap_or_default();
         let Some(mut reader) = self.or_omit(&path, Reader::open(self.api, pod, params).await) else { return };
         let mut log = String::new();
         while let Some(Some(line)) = self.or_omit(&format!("the end of {path}"), reader.next().await) {
             log.push_str(&String::from_utf8_lossy(line.with_time()));
         }
-        self.add_text(&path, log);
+        self.found.borrow_mut().logs.push((path, container, log));
     }
 }
 

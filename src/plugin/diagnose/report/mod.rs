@@ -1,9 +1,10 @@
 //! `report`: writes an archive for a bug report (N141).
 //!
 //! [`collect`] reads objects and logs, and [`secrets`] reads the values that must not appear. [`redact`] removes the fields of objects
-//! in which people put secrets. Last, [`scrub`] searches all remaining text.
+//! in which people put secrets, and [`logs`] the parts of logs. Last, [`scrub`] searches all remaining text.
 
 mod collect;
+mod logs;
 mod redact;
 mod scrub;
 mod secrets;
@@ -99,9 +100,10 @@ fn files(
     arguments: &Arguments,
     now: Timestamp,
 ) -> Result<Vec<(String, String)>, Failure> {
-    let Collected { mut objects, texts, mut omitted, mut secrets, .. } = collected;
-    let mut names = Vec::new();
+    let Collected { mut objects, texts, logs, mut omitted, mut secrets, .. } = collected;
+    let (filter, mut names) = (logs::Filter::new()?, Vec::new());
     for (_, object) in &mut objects {
+        redact::last_lines(object, &filter);
         redact::object(object, &mut secrets);
         names.extend(
             ["name", "namespace"]
@@ -115,7 +117,8 @@ fn files(
     omitted.dedup();
     let omitted = if omitted.is_empty() { "Nothing was omitted.".to_owned() } else { omitted.join("\n") };
     let mut files = vec![("README.txt".to_owned(), readme(arguments, now))];
-    let texts = texts.into_iter().chain([("omitted.txt".to_owned(), omitted + "\n")]);
+    let logs = logs.into_iter().map(|(path, container, log)| (path, filter.log(&container, &log)));
+    let texts = texts.into_iter().chain(logs).chain([("omitted.txt".to_owned(), omitted + "\n")]);
     files.extend(texts.map(|(path, text)| (path, scrubber.text(&text))));
     for (folder, mut object) in objects {
         let [kind, namespace, name] =

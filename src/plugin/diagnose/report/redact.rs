@@ -4,11 +4,13 @@
 
 use holdfast_crds::names::annotation::{cluster, node, volume, workload};
 use holdfast_crds::names::{PREFIX, buckets};
+use holdfast_crds::start::CHECK_DISKS;
 use holdfast_reconciler::site::render::engine::CHOOSE_ENGINE;
 use holdfast_reconciler::site::render::pod::POSTPONE_LIFECYCLE;
 use serde_json::{Map, Value};
 
 use super::collect::text;
+use super::logs::Filter;
 use super::scrub::REDACTED;
 use crate::cluster::OPERATOR;
 use crate::diagnose::members::GARAGE;
@@ -60,7 +62,21 @@ const FREE_TEXT: [&str; 10] = [
 
 /// Whether this project defines the container, and so knows its arguments and what it prints.
 pub(super) fn is_own_container(name: &str) -> bool {
-    [GARAGE, CHOOSE_ENGINE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
+    [GARAGE, CHECK_DISKS, CHOOSE_ENGINE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
+}
+
+/// Reduces the termination messages of a Pod, which may be the end of a log.
+pub(super) fn last_lines(pod: &mut Value, filter: &Filter) {
+    for status in
+        pod.pointer_mut("/status/containerStatuses").and_then(Value::as_array_mut).into_iter().flatten()
+    {
+        let container = text(status, "/name").to_owned();
+        for state in ["/state/terminated/message", "/lastState/terminated/message"] {
+            if let Some(Value::String(message)) = status.pointer_mut(state) {
+                *message = filter.log(&container, message);
+            }
+        }
+    }
 }
 
 /// Redacts an object, and drops its bulky parts.

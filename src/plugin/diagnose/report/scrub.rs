@@ -188,19 +188,25 @@ fn without_wrong_key_ids(mut line: Cow<'_, str>) -> Cow<'_, str> {
     line
 }
 
-/// An admin token that Garage generates is an ID of 24 hex digits, a dot, and a secret of 64.
+/// An admin token that Garage generates is an ID of 24 hex digits, a dot, and a secret of 43 characters of base64url.
 fn without_admin_tokens(line: &str) -> Cow<'_, str> {
-    let is_hex = |part: Option<&str>| part.is_some_and(|part| part.bytes().all(|it| it.is_ascii_hexdigit()));
     let mut scrubbed = Cow::Borrowed(line);
     for (dot, _) in line.rmatch_indices('.').filter(|(dot, _)| *dot >= 24) {
-        if is_hex(line.get(dot - 24..dot)) && is_hex(line.get(dot + 1..dot + 65)) {
-            scrubbed.to_mut().replace_range(dot + 1..dot + 65, REDACTED);
+        let is_id = line.get(dot - 24..dot).is_some_and(|id| id.bytes().all(|it| it.is_ascii_hexdigit()));
+        let secret = || {
+            scrubbed[dot + 1..]
+                .bytes()
+                .take_while(|it| it.is_ascii_alphanumeric() || b"-_".contains(it))
+                .count()
+        };
+        if let Some(length) = is_id.then(secret).filter(|length| *length >= 43) {
+            scrubbed.to_mut().replace_range(dot + 1..=dot + length, REDACTED);
         }
     }
     scrubbed
 }
 
-fn without_colours(text: &str) -> String {
+pub(super) fn without_colours(text: &str) -> String {
     let mut parts = text.split("\u{1b}[");
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -71,7 +71,7 @@ fn objects() -> BTreeMap<&'static str, Vec<Value>> {
         (
             "pods",
             vec![json!({"metadata": meta("site-a-0"), "spec": pod_spec(), "status": {"containerStatuses": [
-            {"name": "garage", "lastState": {"terminated": {"exitCode": 1, "message": "disk full"}}},
+            {"name": "garage", "lastState": {"terminated": {"exitCode": 1, "message": "x-key:s3cr3tn\nError: disk full"}}},
             {"name": "backup", "state": {"terminated": {"exitCode": 1, "message": "s3cr3th"}}}]}})],
         ),
         (
@@ -119,7 +119,8 @@ fn objects() -> BTreeMap<&'static str, Vec<Value>> {
     ])
 }
 
-const LOG: &str = "GET /b/s3cr3t%2Badmin%2Ftoken s3cr3t-generated s3cr3t-consul s3cr3t-inline s3cr3t-in-a-variable s3cr3t-rpc\nuses sqlite\n";
+const LOG: &str = "2026-01-01T00:00:00Z  INFO garage: GET /b/s3cr3t%2Badmin%2Ftoken s3cr3t-generated s3cr3t-consul s3cr3t-inline \
+                   s3cr3t-in-a-variable s3cr3t-rpc\nuses sqlite\n";
 
 /// Runs `report` against these objects, and returns the files of the archive.
 async fn report(
@@ -223,7 +224,7 @@ async fn what_cannot_be_read_is_listed_and_a_report_of_nothing_is_an_error() {
 #[test]
 fn a_credential_is_recognized_by_its_form() {
     let scrubber = Scrubber::new(&[], &[]).unwrap();
-    let admin_token = format!("{}.{}", "a".repeat(24), "53".repeat(32));
+    let admin_token = format!("{}.{}", "a".repeat(24), "Z-_9".repeat(10) + "abc");
     assert_eq!(scrubber.text(&format!("({admin_token})")), format!("({}.REDACTED)", "a".repeat(24)));
     for line in [
         "GET /b/o?X-Amz-Signature=s3cr3t&X-Amz-Security-Token=s3cr3t&X-Amz-Credential=s3cr3t%2F2026",
@@ -265,4 +266,49 @@ fn a_known_value_is_found_in_any_encoding_unless_it_is_the_name_of_an_object() {
         );
     }
     assert_eq!(scrubber.text("(abcdefghijkl) site-a true"), "(REDACTED) site-a true");
+}
+
+#[test]
+fn a_log_keeps_only_what_is_known_to_be_harmless() {
+    let filter = logs::Filter::new().unwrap();
+    let at = |record: &str| format!("2026-01-01T00:00:00.1Z 2026-01-01T00:00:00Z {record}");
+    let server = "DEBUG garage_api_common::generic_server:";
+    for (container, log, kept) in [
+        (
+            "garage",
+            format!("x-key:s3cr3t\n{}\n  and more", at("WARN garage_rpc::system: no quorum")),
+            "no quorum\n  and more",
+        ),
+        (
+            "garage",
+            at("TRACE garage_new::part: one\nx-key:s3cr3t\n======== PANIC\nwhy"),
+            "part: REDACTED\n======== PANIC\nwhy",
+        ),
+        (
+            "garage",
+            at("INFO garage_web: GET /b?s3cr3t&prefix=a&key=s3cr3t x"),
+            "/b?REDACTED&prefix=a&key=REDACTED x",
+        ),
+        (
+            "garage",
+            at(&format!(r#"{server} 200 OK {{"host": "a\", "x-key": "s3cr3t", "range": "0-1"}}"#)),
+            r#""range": "0-1""#,
+        ),
+        ("garage", at(&format!("{server} Request {{ s3cr3t")), "generic_server: REDACTED"),
+        ("garage-holdfast", at("WARN kube_client::client: s3cr3t\ns3cr3t"), "kube_client::client: REDACTED"),
+        ("garage-holdfast", at("DEBUG holdfast_reconciler::act: changed"), "act: changed"),
+        (
+            "garage-holdfast",
+            json!({"level": "TRACE", "target": "hyper", "message": "s3cr3t"}).to_string(),
+            "hyper",
+        ),
+        (
+            "garage-holdfast",
+            json!({"level": "INFO", "target": "garage_holdfast::serve", "message": "ready"}).to_string(),
+            "ready",
+        ),
+    ] {
+        let reduced = filter.log(container, &log);
+        assert!(!reduced.contains(MARK) && reduced.contains(kept), "{log}\nbecame\n{reduced}");
+    }
 }
