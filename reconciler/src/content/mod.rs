@@ -93,8 +93,10 @@ pub fn step(input: &Input<'_>, previous: Option<&ContentProof>) -> Step {
         }
     };
     if record.completed_at.is_some() {
-        // A member that is out of service may return with another disk.
-        record.nodes.retain(|node| facts.local.contains(&node.node_id));
+        // A member that is out of service may return with another disk, or with the one that has failed.
+        let keeps_failure =
+            |node: &NodeContent| node.failure.is_some() && facts.without == Some(node.node_id);
+        record.nodes.retain(|node| facts.local.contains(&node.node_id) || keeps_failure(node));
         return Step { record: Some(record), ..Step::default() };
     }
     follow_nodes(&mut record, facts, input.health);

@@ -262,16 +262,25 @@ fn a_member_that_was_out_of_service_is_scrubbed_again() {
 }
 
 #[test]
-fn a_read_error_does_not_outlive_the_disk_that_had_it() {
+fn a_read_error_outlives_a_hold_and_a_good_result_does_not() {
     let (mut run, node) = Run::started();
     run.scene.fail(node, READ_ERROR);
     run.step(5);
     let (next, _) = run.step(5).unwrap();
     run.finish(next);
-    (run.scene.site.serviced, run.scene.site.is_out) = (Some(identity(node)), true);
-    run.step(5);
-    (run.scene.site.serviced, run.scene.site.is_out) = (None, false);
-    assert_eq!((run.step(5), run.obstacle(next)), (None, None));
+    let hold = |run: &mut Run, node| {
+        (run.scene.site.serviced, run.scene.site.is_out) = (Some(identity(node)), true);
+        run.step(5);
+        (run.scene.site.serviced, run.scene.site.is_out) = (None, false);
+        assert_eq!(run.step(5), None);
+    };
+    hold(&mut run, node);
+    run.says(Reason::ScrubFailed, READ_ERROR);
+    assert!(matches!(run.obstacle(next), Some(Obstacle::Unread(..))));
+
+    let (mut run, node) = Run::started();
+    run.finish(node);
+    hold(&mut run, node);
     run.says(Reason::Outdated, "was out of service");
 }
 
