@@ -172,7 +172,7 @@ reasons! {
         DeletionBlocked,
         /// Whether Garage has the lifecycle rules of a GarageBucket.
         LifecycleConfigured,
-        /// False means that a GarageKey asks for buckets that its namespace may not reach.
+        /// False means that a GarageKey asks for buckets that its namespace may not reach, or has a revoked permission again.
         PermissionsConfigured,
         /// False means that the credentials of a GarageKey need attention, although they work.
         CredentialsCurrent,
@@ -198,6 +198,30 @@ reasons! {
         ContentVerified,
         /// The replication factor was raised, and every object has its new copies.
         ReplicationFactorRaised,
+        /// A field or an annotation of a GarageBucket or GarageKey has no effect (True = bad).
+        RequestIgnored,
+        /// Garage accepts keys that the operator has created or adopted, and that no GarageKey manages.
+        UnownedKeys,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::RequestIgnored`].
+    #[non_exhaustive]
+    IgnoredReason {
+        /// True: the message names each request.
+        NoEffect,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::UnownedKeys`].
+    #[non_exhaustive]
+    UnownedKeysReason {
+        /// True: each was deleted with `deletionPolicy: Retain`.
+        Retained,
+        /// True: at least one was not retained, or its namespace is gone.
+        Unexpected,
     }
 }
 
@@ -274,6 +298,10 @@ reasons! {
         DeletionPending,
         /// False: the message shows the error.
         ReconcileFailed,
+        /// False: Garage refuses the key, because it has expired.
+        KeyExpired,
+        /// False: Another GarageCluster may use the key of this deleted object.
+        KeyShared,
     }
 }
 
@@ -338,6 +366,8 @@ reasons! {
     PermissionsReason {
         /// False: No grant allows a bucket that the key names.
         BucketScopeDenied,
+        /// False: A revoked permission is back in Garage, and no object declares it.
+        RevokedPermissionReturned,
     }
 }
 

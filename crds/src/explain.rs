@@ -120,7 +120,13 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
             "True means that a GarageBucket is near a quota, or has reached it. The condition is not set without a quota, and does not affect `Ready`."
         }
         ConditionType::PermissionsConfigured => {
-            "False means that a GarageKey asks for buckets that its namespace may not reach. The condition is not set otherwise."
+            "False means that a GarageKey asks for buckets that its namespace may not reach, or has a revoked permission again. The condition is not set otherwise."
+        }
+        ConditionType::RequestIgnored => {
+            "True means that a field or an annotation of a GarageBucket or GarageKey has no effect. The condition is not set otherwise, and does not affect `Ready`."
+        }
+        ConditionType::UnownedKeys => {
+            "Lists the keys that have evidence in Garage and still work, although no GarageKey manages them. The condition is present only if there is such a key, and does not affect `Ready`."
         }
         ConditionType::CredentialsCurrent => {
             "False means that the credentials of a GarageKey need attention, although they work. The condition is not set otherwise."
@@ -490,11 +496,17 @@ table! {
             "Another object still manages the bucket or key that this one takes over. Applications keep their access."
             "Delete the previous object. If it is in another namespace, add the grant that the message names first.";
         EvidenceMissing False Act
-            "Garage has a bucket or key of this name, but no evidence that it belongs to this object. Nothing was changed."
+            "Garage has a bucket or key of this name, but no evidence that it belongs to this object. It may be that of an earlier namespace, or of another GarageCluster. Nothing was changed."
             "Run the command in the message to adopt it, or ask for a new one as the message says.";
         LossUnconfirmed False Act
             "Known buckets or keys have vanished, so this Garage may be empty, outdated or another one. Nothing is created."
             "Restore Garage's metadata or correct the handle's address. To start over, run the command in the message.";
+        KeyExpired False Act
+            "The key has expired, and Garage refuses it."
+            "If that is intended, delete the GarageKey. Otherwise, renew or rotate the key as the message says.";
+        KeyShared False Act
+            "This GarageKey is being deleted, but Garage's ledger also gives its key to another GarageCluster. The key still works."
+            "Set spec.deletionPolicy: Retain to leave the key, or run the command in the message to delete it for both.";
         DeletionPending False Waiting
             "This bucket or key is being deleted. The operator first waits briefly for an object that takes over from it."
             "Nothing.";
@@ -544,6 +556,22 @@ table! {
         BucketScopeDenied False Act
             "No grant allows a bucket that the key names. The key has no permissions on that bucket."
             "Remove the entry, or extend the GarageReferenceGrant as the message says.";
+        RevokedPermissionReturned False Act
+            "The key has permissions again that it had lost, and no object declares them. Garage may have been restored from a snapshot."
+            "Revoke them with the command in the message, or declare them in spec.bucketPermissions.";
+    }
+    RequestIgnored {
+        NoEffect True Act
+            "The fields or annotations in the message have no effect. The rest of the spec is applied."
+            "Correct or remove them as the message says.";
+    }
+    UnownedKeys {
+        Retained True Good
+            "The keys in the message were deleted with deletionPolicy: Retain, and still work."
+            "Nothing, if an application still needs them.";
+        Unexpected True Act
+            "A key in the message still works, although it was not retained or its namespace is gone. A restore from a snapshot brings back revoked keys."
+            "After a rebuild, apply the missing GarageKeys. Delete each other key in Garage; see 'Keys without an object' in the manual.";
     }
     CredentialsCurrent {
         ImportDisclosed False Act
@@ -798,8 +826,8 @@ mod tests {
     #![allow(clippy::panic)]
     use super::*;
     use crate::conditions::{
-        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, InUseReason,
-        LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason,
+        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, IgnoredReason,
+        InUseReason, LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason, UnownedKeysReason,
     };
     use crate::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FullyReplicatedReason,
@@ -832,6 +860,8 @@ mod tests {
             PermissionsConfigured: PermissionsReason;
             CredentialsCurrent: CredentialsReason;
             Recoverable: RecoveryReason;
+            RequestIgnored: IgnoredReason;
+            UnownedKeys: UnownedKeysReason;
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
             QuorumAtRisk: QuorumReason;

@@ -88,7 +88,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         buckets::NEW_KEY,
         "`true`",
-        "GarageKey. Creates a key although Garage has an unmanaged one of the same name. It has no effect on a key with evidence.",
+        "GarageKey. Creates a key in place of one that the object would otherwise ask about. It has no effect once the object has a key, or evidence for one.",
     ),
     (
         buckets::CLEANUP_UPLOADS,
@@ -98,7 +98,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         buckets::CLEANUP_OLDER_THAN,
         "a duration, such as `48h`",
-        "GarageBucket. The minimum age of those uploads. Defaults to 24 hours, also if the value is invalid.",
+        "GarageBucket. The minimum age of those uploads. Defaults to 24 hours. With an invalid value, nothing is removed.",
     ),
     (
         buckets::REPLACEMENT_NONCE,

@@ -425,6 +425,25 @@ tests:
               description: "Run kubectl get garagebuckets,garagekeys -A -o wide, and follow the message of an object with the reason LossUnconfirmed."
       - { eval_time: 11m, alertname: GarageBucketsVanished, exp_alerts: [] }
 
+  - name: a revoked key is back beside a retained one
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_buckets_unowned_keys{pod="holdfast-1",namespace="objects",cluster="site-a",retained="false"}
+        values: 0x9 1x70 0x20
+      - series: garage_holdfast_buckets_unowned_keys{pod="holdfast-1",namespace="objects",cluster="site-a",retained="true"}
+        values: 1x100
+    alert_rule_test:
+      - { eval_time: 62m, alertname: GarageUnownedKeys, exp_alerts: [] }
+      - eval_time: 72m
+        alertname: GarageUnownedKeys
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
+            exp_annotations:
+              runbook: docs/src/buckets-change.md#keys-without-an-object
+              summary: "A Garage accepts keys that no GarageKey manages. They may have been revoked before a restore."
+              description: "The condition UnownedKeys of the GarageCluster lists them. Delete each in Garage, or apply its GarageKey."
+      - { eval_time: 92m, alertname: GarageUnownedKeys, exp_alerts: [] }
+
   - name: the lead moves
     interval: 1m
     input_series:

@@ -34,7 +34,7 @@ const RECENT: Duration = Duration::from_secs(60);
 const PAGE: u32 = 500;
 
 enum Verdict {
-    Allowed(Vec<&'static str>),
+    Allowed(Vec<String>),
     Refused(&'static str, String),
     Undecided(String),
     Unreadable,
@@ -90,7 +90,12 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
         }
     }
     match problems.first() {
-        None => Verdict::Allowed(object.warnings().into_iter().map(|(_, warning)| warning).collect()),
+        None => {
+            let unsupported = object.warnings().into_iter().map(|(_, warning)| warning.to_owned());
+            Verdict::Allowed(
+                unsupported.chain(object.ignored(old.as_ref()).into_iter().map(|one| one.message)).collect(),
+            )
+        }
         Some(first) => {
             let listed: Vec<String> = problems.iter().take(LISTED).map(ToString::to_string).collect();
             Verdict::Refused(first.rule.id(), listed.join(". "))

@@ -343,6 +343,21 @@ spec:
               A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it.
             description: >-
               Run kubectl get garagebuckets,garagekeys -A -o wide, and follow the message of an object with the reason LossUnconfirmed.
+        - alert: GarageUnownedKeys
+          expr: >-
+            max by (namespace, cluster) (garage_holdfast_buckets_unowned_keys{retained="false"}) > 0
+          for: 1h
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "buckets-change.md#keys-without-an-object") | nindent 12 }}
+            summary: >-
+              A Garage accepts keys that no GarageKey manages. They may have been revoked before a restore.
+            description: >-
+              The condition UnownedKeys of the GarageCluster lists them. Delete each in Garage, or apply its GarageKey.
         - alert: GarageAnotherController
           expr: >-
             garage_holdfast_condition{type=~"AnotherController|StatusPruned",status="True"} == 1

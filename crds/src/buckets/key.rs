@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{BucketDeletionPolicy, ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
 use crate::schema;
 use crate::status::Time;
-use crate::units::DurationText;
+use crate::units::{DurationText, InvalidUnit};
 
 /// The desired state of an access key.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -31,7 +32,7 @@ pub struct GarageKeySpec {
     pub all_buckets: Option<Permissions>,
     /// Permissions that belong to no bucket. If unset, they are left as they are.
     pub permissions: Option<KeyPermissions>,
-    /// When Garage stops accepting the key. Nothing is rotated or deleted then.
+    /// When Garage stops accepting the key. Nothing is rotated or deleted then. If unset, the key keeps the expiry that it has.
     pub expires_at: Option<Time>,
     /// Removes the key's expiry.
     #[serde(default)]
@@ -60,7 +61,25 @@ pub struct Rotation {
     pub overlap: Option<DurationText>,
 }
 
+impl Rotation {
+    /// The length of the overlap.
+    pub fn overlap(&self) -> Result<Duration, InvalidUnit> {
+        self.overlap.as_ref().map_or(Ok(Self::OVERLAP), DurationText::duration)
+    }
+
+    /// The default of `overlap`.
+    pub const OVERLAP: Duration = Duration::from_secs(24 * 3600);
+}
+
 impl GarageKey {
+    /// The bucket that the entries of its Secret describe: the only one that the spec names.
+    pub fn only_bucket(&self) -> Option<BucketTarget<'_>> {
+        match &self.spec.bucket_permissions[..] {
+            [only] if self.spec.all_buckets.is_none() => only.target(self),
+            _ => None,
+        }
+    }
+
     /// The GarageCluster.
     pub fn cluster(&self) -> Name {
         self.spec.cluster_ref.resolve(self)
@@ -326,6 +345,8 @@ pub struct GarageKeyStatus {
     pub revision: Option<i64>,
     /// The keys that a rotation has replaced and that still work.
     pub previous_keys: Vec<PreviousKey>,
+    /// The IDs of the last 200 buckets on which the key has lost its permissions. The operator reports it if they return undeclared.
+    pub revoked_buckets: Vec<String>,
     /// The last generation that was applied completely.
     pub observed_generation: Option<i64>,
     /// The conditions.

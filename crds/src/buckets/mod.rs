@@ -5,6 +5,7 @@
 mod bucket;
 mod catalog;
 mod grant;
+pub(crate) mod ignored;
 mod key;
 pub mod names;
 mod references;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 pub use bucket::*;
 pub use catalog::{Catalog, Referrer, is_released, oldest_owner, parse_stored};
 pub use grant::*;
+pub use ignored::Ignored;
 pub use key::*;
 pub use references::{Needs, consent_step};
 pub use usage::Usage;

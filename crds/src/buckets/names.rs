@@ -38,21 +38,23 @@ pub struct Credentials {
     pub secret: SecretKey,
 }
 
-/// Derives the credentials of a GarageKey from the cluster's RPC secret (B9).
-pub fn derive(rpc_secret: &[u8; 32], key: &Name, nonce: Option<&str>) -> Credentials {
-    let identity = nonce.map_or_else(|| key.to_string(), |nonce| format!("{key}\0replacement:{nonce}"));
+fn mac(secret: &[u8; 32], purpose: &str, text: &str) -> [u8; 32] {
     // HMAC pads a short key with zeros to the block size, and this constructor cannot fail.
     let mut block = [0; 64];
-    block[..32].copy_from_slice(rpc_secret);
-    let mac = |purpose: &str| {
-        Hmac::<Sha256>::new(&block.into())
-            .chain_update(purpose)
-            .chain_update(&identity)
-            .finalize()
-            .into_bytes()
-    };
+    block[..32].copy_from_slice(secret);
+    Hmac::<Sha256>::new(&block.into()).chain_update(purpose).chain_update(text).finalize().into_bytes().into()
+}
+
+/// The secret from which the keys of one Garage are derived. Two Garages can share an RPC secret, but not a salt (B9).
+pub fn salted(rpc_secret: &[u8; 32], salt: &str) -> [u8; 32] {
+    mac(rpc_secret, "salt:", salt)
+}
+
+/// Derives the credentials of a GarageKey from a [`salted`] secret, or for an earlier key from the RPC secret itself (B9).
+pub fn derive(rpc_secret: &[u8; 32], key: &Name, nonce: Option<&str>) -> Credentials {
+    let identity = nonce.map_or_else(|| key.to_string(), |nonce| format!("{key}\0replacement:{nonce}"));
     Credentials {
-        id: format!("GK{}", hex::encode(&mac("ak:")[..12])),
-        secret: SecretKey(hex::encode(mac("sk:"))),
+        id: format!("GK{}", hex::encode(&mac(rpc_secret, "ak:", &identity)[..12])),
+        secret: SecretKey(hex::encode(mac(rpc_secret, "sk:", &identity))),
     }
 }

@@ -73,6 +73,10 @@ fn derived_keys_and_reservation_aliases_match_the_recorded_ones() {
         names::reservation_alias(&Name::new("garage", "full"), "201b6117-6ac1-4f3d-ba05-5bf16708282d"),
         "garage-rsv-5042f2b647368bdac59d98ad68aa6203"
     );
+    assert_eq!(
+        hex::encode(names::salted(&rpc, "00ff")),
+        "875fb9bc81d82c43303331b10fdd09f41a94da0e4db0de3fd9e47c2497993dce"
+    );
     assert_eq!(names::import_snapshot("imported"), "imported-import-snapshot");
     assert!(crate::ids::is_dns_label(&names::import_snapshot(&"a.b".repeat(40))));
 }
@@ -282,4 +286,76 @@ fn a_renamed_object_is_admitted_beside_its_predecessor() {
         rules(&bucket("apps", json!({"bucketId": "0".repeat(64)})), None, Some(&with(consent))),
         ["B4"]
     );
+}
+
+#[test]
+fn a_request_without_an_effect_is_named() {
+    let annotated = |mut object: Object, annotations: Value| {
+        let annotations = annotations.as_object().unwrap().iter();
+        let all = annotations
+            .map(|(key, value)| (format!("garage.rajsingh.info/{key}"), value.as_str().unwrap().to_owned()));
+        match &mut object {
+            Object::Bucket(bucket) => bucket.metadata.annotations = Some(all.collect()),
+            Object::Key(key) => key.metadata.annotations = Some(all.collect()),
+            Object::Grant(_) => {}
+        }
+        object
+    };
+    let (on_bucket, on_key) =
+        (|all| annotated(bucket("a", json!({})), all), |all| annotated(key("a", json!({})), all));
+    let template = |template: Value| key("a", json!({"secretTemplate": template}));
+    let status = json!({"accessKeyId": "K", "revision": 2, "previousKeys": [{"accessKeyId": "J"}]});
+    let existing = |spec| object("GarageKey", "a", "app", spec, status.clone());
+    let overlap = |overlap: &str| existing(json!({"rotation": {"revision": 2, "overlap": overlap}}));
+    let expiring = || existing(json!({"expiresAt": "2030-01-01T00:00:00Z"}));
+    for (old, new, words) in [
+        (
+            None,
+            on_bucket(json!({"cleanup-mpu": "now", "cleanup-mpu-older-than": "48h", "accept-drift": "true"})),
+            "",
+        ),
+        (None, on_bucket(json!({"cleanup-mpu": "now", "cleanup-mpu-older-than": "7d"})), "such as 48h"),
+        (None, on_bucket(json!({"cleanup-mpu-older-than": "48h"})), "set that too"),
+        (None, on_bucket(json!({"new-key": "true"})), "of this kind"),
+        (None, on_key(json!({"acept-drift": "true"})), "spelling"),
+        (None, on_key(json!({"accept-drift": "True"})), "set it to \"true\""),
+        (None, on_key(json!({"adopt-GK1": "a/app"})), "on the GarageCluster"),
+        (None, bucket("a", json!({"website": {"indexDocument": "index.html"}})), "enabled: true"),
+        (None, bucket("a", json!({"website": {"enabled": false}})), ""),
+        (
+            None,
+            template(
+                json!({"bucketNameKey": "bucket", "credentialsFileProfile": "default", "endpointKey": "URL"}),
+            ),
+            "",
+        ),
+        (None, template(json!({"credentialsFileProfile": "s3"})), "includeCredentialsFile"),
+        (None, template(json!({"regionKey": "REGION", "includeRegion": false})), "includeRegion"),
+        (None, template(json!({"includeBucketName": true})), "exactly one bucket"),
+        (None, template(json!({"includeWebsiteUrl": true})), "exactly one bucket"),
+        (
+            None,
+            key("a", json!({"importKey": {"accessKeyId": "K", "accessKeyIdKey": "id"}})),
+            "inline credentials",
+        ),
+        (None, existing(json!({"rotation": {"revision": 1}})), "set 3"),
+        (Some(overlap("1h")), overlap("2h"), "cannot extend"),
+        (Some(overlap("2h")), overlap("1h"), ""),
+        (Some(expiring()), existing(json!({})), "neverExpires"),
+        (Some(expiring()), existing(json!({"rotation": {"revision": 3}})), ""),
+        (
+            Some(existing(json!({"permissions": {"createBucket": true}}))),
+            existing(json!({})),
+            "createBucket: false",
+        ),
+        (Some(existing(json!({}))), existing(json!({"renamedFrom": {"name": "old"}})), "already has a key"),
+        (Some(existing(json!({}))), on_key(json!({"new-key": "true"})), "rotation.revision"),
+        (Some(key("a", json!({}))), on_key(json!({"new-key": "true"})), ""),
+    ] {
+        let found: Vec<String> = new.ignored(old.as_ref()).into_iter().map(|one| one.message).collect();
+        assert!(
+            found.len() == usize::from(!words.is_empty()) && found.concat().contains(words),
+            "{words:?}: {found:?}"
+        );
+    }
 }

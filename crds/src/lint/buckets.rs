@@ -6,6 +6,7 @@ use super::Subject;
 use super::grants::Grants;
 use super::report::{self, Level};
 use super::subject::{Parsed, contains_placeholder};
+use crate::buckets::ignored::Place;
 use crate::buckets::{Object, Problem, Rule};
 use crate::manifest::has_placeholder;
 use crate::validate::Fact;
@@ -55,6 +56,15 @@ pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &Grants) {
     }
     for problem in refused {
         report_problem(subject, &value, Level::Error, problem);
+    }
+    for ignored in object.ignored(old.as_ref()) {
+        let (at, asked) = match &ignored.place {
+            Place::Field(field) => (subject.at(&["spec", field]), &value["spec"]),
+            Place::Annotation(key) => (subject.annotation_at(key), &value["metadata"]["annotations"]),
+        };
+        if subject.unfilled.is_empty() && !contains_placeholder(asked) {
+            subject.add(at, Level::Warning, "B25", ignored.message);
+        }
     }
 }
 

@@ -1,18 +1,15 @@
 //! Which bucket a GarageBucket means, what must change in it, and its status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use holdfast_crds::buckets::names::{CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, reservation_alias};
+use holdfast_crds::buckets::names::reservation_alias;
 use holdfast_crds::buckets::{
     BucketDeletionPolicy, BucketKeyStatus, GarageBucket, GarageBucketStatus, GarageKey, LifecycleRule,
     LifecycleRuleStatus, LocalAliasStatus, Name, QuotaUsage, WebsiteConfig, set,
 };
 use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::units::DurationText;
 use holdfast_crds::units::binary_size;
 use jiff::Timestamp;
-use kube::ResourceExt as _;
 
 use super::directory::{Directory, Link};
 use super::entries::{self, Entry};
@@ -288,12 +285,7 @@ pub(crate) fn lifecycle(bucket: &GarageBucket) -> Option<&[LifecycleRule]> {
 
 /// The cleanup that the annotations request.
 pub(crate) fn cleanup(bucket: &GarageBucket, id: &str) -> Option<Call> {
-    bucket.annotations().get(CLEANUP_UPLOADS)?;
-    let age = bucket
-        .annotations()
-        .get(CLEANUP_OLDER_THAN)
-        .and_then(|text| serde_json::from_value::<DurationText>(text.as_str().into()).ok()?.duration().ok());
-    let older_than_secs = age.unwrap_or(Duration::from_secs(24 * 3600)).as_secs();
+    let older_than_secs = bucket.cleanup_age()?.as_secs();
     Some(Call::CleanUploads { bucket: id.to_owned(), older_than_secs })
 }
 

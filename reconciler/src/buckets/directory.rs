@@ -15,6 +15,7 @@ use kube::Resource;
 use super::import::MASK;
 use super::loss::State;
 use super::record::Record;
+use super::tenancy::Identities;
 
 /// Something by which an object is found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -181,6 +182,7 @@ pub(crate) struct Directory {
     terminating: BTreeSet<String>,
     /// The annotations of each GarageCluster that confirm an adoption or a loss.
     confirmations: BTreeMap<Name, BTreeMap<String, String>>,
+    pub identities: Identities,
 }
 
 impl Deref for Directory {

@@ -206,9 +206,15 @@ pub(super) fn holders<'a>(
     id: &str,
     directory: &'a Directory,
 ) -> impl Iterator<Item = &'a GarageBucket> + use<'a> {
-    let owner = directory
-        .last_owner::<GarageBucket>(&key.cluster(), id)
-        .filter(|owner| gives_access(owner, key, directory));
+    // The bucket of an earlier namespace is left to the keys that were retained with it (B24).
+    let is_live =
+        directory.find::<GarageKey>(&Name::of(key)).is_some_and(|live| live.metadata.uid == key.metadata.uid);
+    let recorded = || {
+        let record = directory.record::<GarageBucket>(&key.cluster(), id)?;
+        (!is_live || !record.is_former(directory)).then_some(&record.object)
+    };
+    let owner = directory.owner::<GarageBucket>(&key.cluster(), id).or_else(recorded);
+    let owner = owner.filter(|owner| gives_access(owner, key, directory));
     owner.into_iter().chain(owner.into_iter().filter_map(|owner| bucket_successor(owner, directory)))
 }
 

@@ -17,12 +17,15 @@ use super::directory::{Directory, Indexed, Link};
 use super::handover::{Origin, key_predecessor, renamed_from};
 use super::import::{MASK, is_generated_id};
 use super::record::Record;
+use super::tenancy::{Held, Tenancy};
 use super::{Failure, Listing, annotate, rotation, with_alias};
 use crate::garage::Error;
 use crate::garage::ledger::{Entry, Stored};
 
 /// No entry is added to a ledger of this size. Garage lists 10,000 admin tokens, and members need entries too.
 const FULL: usize = 9000;
+/// The kind of the entry with the salt of a GarageCluster's keys (B9).
+const SALT: &str = "salt";
 
 /// What an entry is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -57,6 +60,22 @@ pub(crate) struct Evidence {
     previous: Vec<String>,
     /// The Secret that the key was imported from.
     source: Option<String>,
+    pub tenancy: Option<Tenancy>,
+    /// A later namespace of the owner's name has asked for it (B24).
+    pub is_former: bool,
+}
+
+/// The evidence that another GarageCluster has for a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Elsewhere {
+    pub cluster: Name,
+    pub owner: Name,
+    pub token: String,
+}
+
+/// The entry that stores a salt.
+pub(crate) fn salt_entry(cluster: &Name, salt: String) -> Entry {
+    Entry { cluster: cluster.to_string(), kind: SALT.to_owned(), subject: "keys".to_owned(), value: salt }
 }
 
 fn source(key: &GarageKey) -> Option<&String> {
@@ -65,7 +84,17 @@ fn source(key: &GarageKey) -> Option<&String> {
 
 impl Evidence {
     const fn new(subject: Subject, owner: Name, id: String) -> Self {
-        Self { subject, owner, id, is_pinned: false, revision: None, previous: Vec::new(), source: None }
+        Self {
+            subject,
+            owner,
+            id,
+            is_pinned: false,
+            revision: None,
+            previous: Vec::new(),
+            source: None,
+            tenancy: None,
+            is_former: false,
+        }
     }
 
     pub(crate) fn of_bucket(bucket: &GarageBucket, status: &GarageBucketStatus) -> Self {
@@ -110,6 +139,11 @@ impl Evidence {
         self.previous.iter().chain([&self.id])
     }
 
+    /// Keeps naming a replaced key, which a restore has brought back (B27).
+    pub(crate) fn keep_previous(&mut self, id: String) {
+        self.previous.push(id);
+    }
+
     /// Words that it does not know are ignored.
     fn read(entry: &Entry) -> Option<Self> {
         let subject = [Subject::Bucket, Subject::Key].into_iter().find(|one| one.word() == entry.kind)?;
@@ -117,7 +151,14 @@ impl Evidence {
         let mut evidence = Self::new(subject, Name::new(namespace, name), words.next()?.to_owned());
         for word in words {
             match word.split_once('=') {
-                None => evidence.is_pinned |= word == "pinned",
+                None if word == "pinned" => evidence.is_pinned = true,
+                None => evidence.is_former |= word == "former",
+                Some(("uids", uids)) => {
+                    evidence.tenancy = uids.split_once('/').map(|(cluster, namespace)| Tenancy {
+                        cluster: cluster.to_owned(),
+                        namespace: namespace.to_owned(),
+                    });
+                }
                 Some(("revision", revision)) => evidence.revision = Some(revision.parse().ok()?),
                 Some(("previous", id)) => evidence.previous.push(id.to_owned()),
                 Some(("source", name)) => evidence.source = Some(name.to_owned()),
@@ -128,10 +169,21 @@ impl Evidence {
     }
 
     fn value(&self) -> String {
-        let mut value = format!("{}{}", self.id, if self.is_pinned { " pinned" } else { "" });
+        let mut value = self.id.clone();
+        value.extend(
+            [(self.is_pinned, " pinned"), (self.is_former, " former")]
+                .iter()
+                .filter(|flag| flag.0)
+                .map(|flag| flag.1),
+        );
         let fields = (self.revision.iter().map(|revision| ("revision", revision.to_string())))
             .chain(self.previous.iter().map(|id| ("previous", id.clone())))
-            .chain(self.source.iter().map(|name| ("source", name.clone())));
+            .chain(self.source.iter().map(|name| ("source", name.clone())))
+            .chain(
+                self.tenancy
+                    .iter()
+                    .map(|Tenancy { cluster, namespace }| ("uids", format!("{cluster}/{namespace}"))),
+            );
         for (field, text) in fields {
             let _ = write!(value, " {field}={text}");
         }
@@ -205,15 +257,28 @@ pub(crate) fn stored(evidence: &Evidence) -> Condition {
     Condition::yes(RecoveryReason::EvidenceStored, message).written()
 }
 
+#[derive(Debug, Clone)]
+struct Written {
+    token: String,
+    at: Timestamp,
+    evidence: Evidence,
+}
+
 /// The evidence for the buckets and keys of one GarageCluster.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
-    /// The entries for each ID with their tokens, oldest first.
-    entries: BTreeMap<(Subject, String), Vec<(String, Evidence)>>,
+    /// The entries for each ID, oldest first.
+    entries: BTreeMap<(Subject, String), Vec<Written>>,
     /// The IDs that an entry has named for each object.
     named: BTreeMap<(Subject, Name), BTreeSet<String>>,
     /// The keys that have evidence for any GarageCluster.
     keys: BTreeSet<String>,
+    /// The entries of other GarageClusters for each key.
+    elsewhere: BTreeMap<String, Vec<Elsewhere>>,
+    /// The salt of new keys. Two writes can leave two, and the older counts.
+    pub salt: Option<String>,
+    /// The salts of all GarageClusters.
+    pub salts: Vec<String>,
     /// How many entries Garage has, of any cluster and kind.
     size: usize,
 }
@@ -241,20 +306,34 @@ impl Ledger {
     /// Adds the newest entry.
     pub(crate) fn insert(&mut self, cluster: &Name, stored: Stored) {
         self.size += 1;
-        let Some(evidence) = Evidence::read(&stored.entry) else { return };
-        if evidence.subject == Subject::Key {
-            self.keys.extend(evidence.previous.iter().chain([&evidence.id]).cloned());
+        let Stored { token, created, entry } = stored;
+        let is_own = entry.cluster == cluster.to_string();
+        if entry.kind == SALT {
+            if is_own {
+                self.salt.get_or_insert_with(|| entry.value.clone());
+            }
+            return self.salts.push(entry.value);
         }
-        if stored.entry.cluster == cluster.to_string() {
+        let Some(evidence) = Evidence::read(&entry) else { return };
+        if evidence.subject == Subject::Key {
+            self.keys.extend(evidence.ids().cloned());
+        }
+        if is_own {
             let (subject, id) = (evidence.subject, evidence.id.clone());
             self.named.entry((subject, evidence.owner.clone())).or_default().insert(id.clone());
             let entries = self.entries.entry((subject, id)).or_default();
-            entries.retain(|(token, _)| *token != stored.token);
-            entries.push((stored.token, evidence));
+            entries.retain(|one| one.token != token);
+            entries.push(Written { token, at: created, evidence });
+        } else if let (Subject::Key, Some((namespace, name))) =
+            (evidence.subject, entry.cluster.split_once('/'))
+        {
+            let other =
+                Elsewhere { cluster: Name::new(namespace, name), owner: evidence.owner.clone(), token };
+            evidence.ids().for_each(|id| self.elsewhere.entry(id.clone()).or_default().push(other.clone()));
         }
     }
 
-    /// Removes a token that [`Self::tokens`] or [`Self::upkeep`] has returned for one of these IDs.
+    /// Removes the token of an entry for one of these IDs.
     pub(crate) fn remove<'a>(
         &mut self,
         subject: Subject,
@@ -264,40 +343,82 @@ impl Ledger {
         self.size = self.size.saturating_sub(1);
         for id in ids {
             if let Some(entries) = self.entries.get_mut(&(subject, id.clone())) {
-                entries.retain(|(one, _)| one != token);
+                entries.retain(|one| one.token != token);
+            }
+            if let Some(others) = self.elsewhere.get_mut(id) {
+                others.retain(|one| one.token != token);
             }
         }
     }
 
-    fn all(&self, subject: Subject, id: &str) -> &[(String, Evidence)] {
+    fn all(&self, subject: Subject, id: &str) -> &[Written] {
         self.entries.get(&(subject, id.to_owned())).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn tokens(&self, subject: Subject, id: &str) -> Vec<String> {
-        self.all(subject, id).iter().map(|(token, _)| token.clone()).collect()
+        self.all(subject, id).iter().map(|one| one.token.clone()).collect()
     }
 
     /// The entry that counts. A handover that was interrupted leaves an older one.
     pub(crate) fn latest(&self, subject: Subject, id: &str) -> Option<&Evidence> {
-        self.all(subject, id).last().map(|(_, evidence)| evidence)
+        self.all(subject, id).last().map(|one| &one.evidence)
+    }
+
+    /// That entry, and what it says of its namespace.
+    pub(crate) fn held(&self, subject: Subject, id: &str) -> Option<(&Evidence, Held<'_>)> {
+        let Written { at, evidence, .. } = self.all(subject, id).last()?;
+        Some((evidence, evidence.tenancy.as_ref().map_or(Held::At(*at), Held::By)))
+    }
+
+    /// The entry which says that `owner` had this bucket or key in an earlier namespace.
+    pub(crate) fn as_former(&self, subject: Subject, id: &str, owner: &Name) -> Evidence {
+        let known = self.latest(subject, id).cloned();
+        Evidence {
+            is_former: true,
+            ..known.unwrap_or_else(|| Evidence::new(subject, owner.clone(), id.to_owned()))
+        }
+    }
+
+    pub(crate) fn elsewhere(&self, key: &str) -> &[Elsewhere] {
+        self.elsewhere.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Every key that has evidence, with its object.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&String, &Name)> {
+        let latest = self.entries.values().filter_map(|all| Some(&all.last()?.evidence));
+        latest.filter(|one| one.subject == Subject::Key).flat_map(|one| one.ids().map(|id| (id, &one.owner)))
+    }
+
+    /// The replaced keys that the ledger names, and `wanted` no longer does.
+    pub(crate) fn retired(&self, wanted: &Evidence) -> Vec<String> {
+        let known = self.latest(wanted.subject, &wanted.id).into_iter().flat_map(|known| &known.previous);
+        known.filter(|id| !wanted.previous.contains(id)).cloned().collect()
     }
 
     pub(crate) fn has(&self, subject: Subject, id: &str) -> bool {
         self.latest(subject, id).is_some()
     }
 
-    /// What belongs to this name, except for keys that a rotation has replaced.
+    /// What belongs to this name, except for keys that a rotation or a later namespace has replaced.
     fn of(&self, subject: Subject, owner: &Name) -> Vec<Evidence> {
         let ids = self.named.get(&(subject, owner.clone())).into_iter().flatten();
         let own: Vec<_> =
             ids.filter_map(|id| self.latest(subject, id)).filter(|one| one.owner == *owner).collect();
-        let current = own.iter().filter(|one| !own.iter().any(|other| other.previous.contains(&one.id)));
+        let replaces = |other: &Evidence, one: &Evidence| {
+            other.previous.contains(&one.id) || (subject == Subject::Key && one.is_former && !other.is_former)
+        };
+        let current = own.iter().filter(|one| !own.iter().any(|other| replaces(other, one)));
         current.map(|one| (*one).clone()).collect()
     }
 
     /// An entry of the same object for another ID stays. It may be that of a retained bucket, or of another Kubernetes cluster.
-    pub(crate) fn upkeep(&self, wanted: &Evidence) -> Result<Upkeep, Unstored> {
-        let adds = self.latest(wanted.subject, &wanted.id) != Some(wanted);
+    ///
+    /// Once the object `has_written` its UIDs, it leaves those of others. Two Kubernetes clusters would otherwise take turns forever.
+    pub(crate) fn upkeep(&self, wanted: &Evidence, has_written: bool) -> Result<Upkeep, Unstored> {
+        let adds = self.latest(wanted.subject, &wanted.id).is_none_or(|known| {
+            let tenancy = wanted.tenancy.clone().filter(|_| !has_written).or_else(|| known.tenancy.clone());
+            *known != Evidence { tenancy, ..wanted.clone() }
+        });
         let mut removes = self.tokens(wanted.subject, &wanted.id);
         if !adds {
             removes.pop();
@@ -374,9 +495,14 @@ pub(crate) fn keys(
 }
 
 /// Whether the ledger gives this key to a namespace that has not consented to a handover. Its credentials may still be derived here.
-pub(crate) fn is_foreign(key: &GarageKey, id: &str, ledger: &Ledger, directory: &Directory) -> bool {
+pub(crate) fn has_moved(key: &GarageKey, id: &str, ledger: &Ledger, directory: &Directory) -> bool {
     let owner = ledger.latest(Subject::Key, id).map(|evidence| &evidence.owner);
     owner.is_some_and(|owner| *owner != Name::of(key) && !directory.may_take_over(key, owner))
+}
+
+/// Whether the ledger names this key for the object. [`keys`] then decides, and derived credentials do not overrule that.
+pub(crate) fn is_named_for(key: &GarageKey, id: &str, ledger: &Ledger) -> bool {
+    ledger.latest(Subject::Key, id).is_some_and(|evidence| evidence.owner == Name::of(key))
 }
 
 /// The annotation that confirms the adoption of a bucket or key.
@@ -389,33 +515,9 @@ pub(crate) fn is_confirmed(object: &impl Indexed, id: &str, directory: &Director
     directory.confirmation(&object.cluster_name(), &annotation(id)) == Some(&Name::of(object).to_string())
 }
 
-fn ask(object: &impl Indexed, id: &str, question: &str) -> Failure {
+pub(super) fn ask(object: &impl Indexed, id: &str, question: &str) -> Failure {
     let command = annotate(&object.cluster_name(), &annotation(id), &Name::of(object).to_string());
     Failure { reason: AccessReason::EvidenceMissing, ..Failure::new(format!("{question}, run: {command}")) }
-}
-
-/// B21: the ID in a status is replaced by an earlier one only on request.
-pub(crate) fn check_return(
-    object: &impl Indexed,
-    lost: &str,
-    id: &str,
-    subject: Subject,
-    directory: &Directory,
-) -> Result<(), Failure> {
-    if is_confirmed(object, id, directory) {
-        return Ok(());
-    }
-    let (word, instead) = match subject {
-        Subject::Bucket => ("bucket", "set another spec.globalAlias".to_owned()),
-        Subject::Key => {
-            ("key", format!("annotate this object with {NEW_KEY}=true, and delete {id} in Garage"))
-        }
-    };
-    let question = format!(
-        "Garage lacks {word} {lost}, but has {word} {id}, which this object had earlier. Garage may have been restored from an old \
-         snapshot. For a new {word}, {instead}. To return to the earlier one"
-    );
-    Err(ask(object, id, &question))
 }
 
 /// Asks what to do if the object's own bucket lacks its alias. A new, empty bucket would look like a successful restore.

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, derive};
+use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, derive, salted};
 use holdfast_crds::buckets::{
     BucketScope, GarageBucket, GarageKey, GarageKeyStatus, KeyBucketStatus, Name, Problem,
 };
+use holdfast_crds::conditions::{Condition, PermissionsReason};
 use holdfast_crds::status::Time;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -21,50 +22,69 @@ pub(crate) fn suspended() -> Time {
     Time::new(Timestamp::UNIX_EPOCH).plus_seconds(1)
 }
 
-/// The credentials that a GarageKey can prove to be its own.
-#[derive(Debug, Clone)]
-pub(crate) struct Candidates {
-    /// Those that the operator creates.
-    pub current: Credentials,
-    /// Those that an older operator derived from `spec.name`. They are adopted, but never created.
-    legacy: Option<Credentials>,
-    /// The same for the names that the object may have had before.
-    earlier: Vec<Credentials>,
+/// Whether Garage accepts requests with this key.
+pub(crate) fn is_accepted(info: &KeyInfo, now: Timestamp) -> bool {
+    info.expiration.is_none_or(|end| end.timestamp() > now)
 }
 
-impl Candidates {
-    pub(crate) const fn imported(current: Credentials) -> Self {
-        Self { current, legacy: None, earlier: Vec::new() }
+/// The `Ready` message of a key that Garage refuses.
+pub(crate) fn expired(key: &GarageKey, info: &KeyInfo, now: Timestamp) -> Option<String> {
+    let end = info.expiration.filter(|_| !is_accepted(info, now))?;
+    let steps = if key.spec.expires_at.is_some() {
+        "To use it again, set a later spec.expiresAt, or replace that field with spec.neverExpires: true. For new credentials instead, \
+         remove the field and raise spec.rotation.revision"
+    } else {
+        "To use it again, set spec.neverExpires: true. For new credentials instead, raise spec.rotation.revision"
+    };
+    Some(format!("Key {} expired at {end}, so Garage refuses it. {steps}", info.access_key_id))
+}
+
+/// Derives the credentials of a GarageKey (B9).
+pub(crate) struct Derivation<'a> {
+    pub key: &'a GarageKey,
+    pub rpc_secret: [u8; 32],
+}
+
+impl Derivation<'_> {
+    fn revision(&self) -> Option<String> {
+        rotation::revision(self.key).map(|revision| format!("revision-{revision}"))
     }
 
-    pub(crate) fn derived(key: &GarageKey, rpc_secret: &[u8; 32], directory: &Directory) -> Self {
-        let name = Name::of(key);
-        let revision = rotation::revision(key).map(|revision| format!("revision-{revision}"));
-        let nonce = match (key.annotations().get(REPLACEMENT_NONCE), &revision) {
+    fn secret(&self, salt: Option<&String>) -> [u8; 32] {
+        salt.map_or(self.rpc_secret, |salt| salted(&self.rpc_secret, salt))
+    }
+
+    /// The credentials that the operator creates. There is no salt if the admin token may not store one.
+    pub(crate) fn current(&self, salt: Option<&String>) -> Credentials {
+        let nonce = match (self.key.annotations().get(REPLACEMENT_NONCE), self.revision()) {
             (Some(nonce), Some(revision)) => Some(format!("{revision}-{nonce}")),
-            (nonce, revision) => nonce.or(revision.as_ref()).cloned(),
+            (nonce, revision) => nonce.cloned().or(revision),
         };
+        derive(&self.secret(salt), &Name::of(self.key), nonce.as_deref())
+    }
+
+    /// Those that any release may have created for this object.
+    pub(crate) fn own(&self, salts: &[String]) -> Vec<Credentials> {
+        salts.iter().map(Some).chain([None]).map(|salt| self.current(salt)).collect()
+    }
+
+    /// Those too that an older operator derived from `spec.name`, and those of the names that the object may have had before, in the
+    /// order in which they are looked for.
+    pub(crate) fn candidates(&self, salts: &[String], directory: &Directory) -> Vec<Credentials> {
+        let (key, name, revision) = (self.key, Name::of(self.key), self.revision());
         let renamed = key.spec.renamed_from.as_ref().map(|previous| previous.resolve(key));
         let renamed = renamed.filter(|previous| directory.may_take_over(key, previous));
         // The GarageKey of that name derives the same credentials.
-        let derive_for = |other: Name| {
-            (other != name && !directory.keys.contains_key(&other))
-                .then(|| derive(rpc_secret, &other, revision.as_deref()))
+        let derive_for = |other: &Name, salt| {
+            (*other != name && !directory.keys.contains_key(other))
+                .then(|| derive(&self.secret(salt), other, revision.as_deref()))
         };
-        Self {
-            legacy: derive_for(Name::new(&name.namespace, key.display_name())),
-            earlier: renamed
-                .into_iter()
-                .chain([Name::new(&name.namespace, key.secret_name())])
-                .filter_map(derive_for)
-                .collect(),
-            current: derive(rpc_secret, &name, nonce.as_deref()),
+        let mut all = Vec::from_iter(derive_for(&Name::new(&name.namespace, key.display_name()), None));
+        all.extend(self.own(salts));
+        for earlier in renamed.into_iter().chain([Name::new(&name.namespace, key.secret_name())]) {
+            all.extend(salts.iter().map(Some).chain([None]).filter_map(|salt| derive_for(&earlier, salt)));
         }
-    }
-
-    /// In the order in which they are looked for.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Credentials> {
-        self.legacy.iter().chain([&self.current]).chain(&self.earlier)
+        all
     }
 }
 
@@ -281,6 +301,50 @@ pub(crate) fn shared_with(
             && theirs.zip(created).is_none_or(|(a, b)| a == b)
     });
     found.map(Name::of)
+}
+
+/// Follows the buckets that a key loses, before [`observe`] updates the status. Reports those that are back without a declaration (B27).
+pub(crate) fn follow_revocations(
+    key: &GarageKey,
+    status: &mut GarageKeyStatus,
+    info: &KeyInfo,
+    directory: &Directory,
+) -> Option<Condition> {
+    let permitted = info.buckets.iter().filter(|bucket| bucket.permissions.any());
+    let have: BTreeMap<_, _> = permitted.map(|bucket| (&bucket.id, bucket)).collect();
+    // A new key gets the permissions of the previous one step by step.
+    if !rotation::is_preparing(status) {
+        let had =
+            status.buckets.iter().filter(|bucket| bucket.permissions.any()).map(|bucket| &bucket.bucket_id);
+        let lost: Vec<String> = had
+            .filter(|id| !have.contains_key(id) && !status.revoked_buckets.contains(id))
+            .cloned()
+            .collect();
+        status.revoked_buckets.extend(lost);
+    }
+    let is_declared = |id: &String| {
+        let owner =
+            directory.last_owner::<GarageBucket>(&key.cluster(), id).and_then(|owner| owner.status.as_ref());
+        status.cluster_wide
+            || status.managed_bucket_grants.contains(id)
+            || owner.is_some_and(|owner| {
+                key.ids().any(|own| owner.managed_key_grants.iter().any(|one| one == own))
+            })
+    };
+    status.revoked_buckets.retain(|id| !have.contains_key(id) || !is_declared(id));
+    status.revoked_buckets.drain(..status.revoked_buckets.len().saturating_sub(SHOWN));
+    let returned: Vec<_> = status.revoked_buckets.iter().filter_map(|id| have.get(id)).collect();
+    let first = returned.first()?;
+    let others = (returned.len() > 1).then(|| format!(", and on {} more", returned.len() - 1));
+    let message = format!(
+        "The key had lost its permissions on bucket {}{}, but has them again, and no object declares them. Garage may have been restored \
+         from a snapshot. Declare them, or revoke them in Garage with: garage bucket deny {} --key {} --read --write --owner",
+        first.global_aliases.first().unwrap_or(&first.id),
+        others.unwrap_or_default(),
+        first.id,
+        info.access_key_id
+    );
+    Some(Condition::no(PermissionsReason::RevokedPermissionReturned, message).written())
 }
 
 /// Adds what Garage reports.

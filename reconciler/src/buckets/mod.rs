@@ -3,11 +3,13 @@
 //! A plan has a status that records what the operator is about to own, and the calls that follow it. The operator
 //! removes only what such a record names, so a crash between any two writes leaves nothing behind.
 
+pub(crate) mod adoption;
 pub(crate) mod bucket;
 pub(crate) mod directory;
 mod entries;
 pub(crate) mod evidence;
 pub(crate) mod handover;
+pub(crate) mod ignored;
 pub(crate) mod import;
 pub(crate) mod key;
 pub(crate) mod loss;
@@ -16,9 +18,11 @@ mod permissions;
 pub(crate) mod record;
 pub(crate) mod rotation;
 pub(crate) mod secret;
+pub(crate) mod tenancy;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trust;
+pub(crate) mod unowned;
 
 use std::collections::BTreeMap;
 

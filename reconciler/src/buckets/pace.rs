@@ -1,11 +1,13 @@
-//! Which work goes first, and how long a call may take (B16).
+//! Which work goes first, which can run side by side, and how long a call may take (B16, B28).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageBucket, GarageKey, Name, Referrer, ToKind};
 
-use super::directory::{Directory, Indexed as _, Link};
+use super::directory::{Directory, Indexed, Link};
 use super::handover::bucket_successor;
+use super::{key, rotation};
 
 /// The order in which waiting objects get their cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +20,65 @@ pub(crate) enum Priority {
     Revocation,
 }
 
+/// What an object needs for its turn.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Need {
+    pub priority: Priority,
+    /// The names, aliases and IDs of everything that it may change or claim; `None` if that is not known in advance.
+    touches: Option<BTreeSet<String>>,
+}
+
+impl Need {
+    pub(crate) const fn alone(priority: Priority) -> Self {
+        Self { priority, touches: None }
+    }
+
+    pub(crate) fn of(priority: Priority, touches: impl Iterator<Item = String>) -> Self {
+        Self { priority, touches: Some(touches.collect()) }
+    }
+
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self.touches.as_ref().zip(other.touches.as_ref()).is_none_or(|(own, other)| !own.is_disjoint(other))
+    }
+
+    /// Whether a turn for this need is enough for the other.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.touches
+            .as_ref()
+            .is_none_or(|own| other.touches.as_ref().is_some_and(|other| other.is_subset(own)))
+    }
+}
+
+/// Two objects that concern the same bucket or key have one of these in common.
+fn touched(object: &impl Indexed) -> impl Iterator<Item = String> {
+    let linked = object.links().into_iter().filter_map(|link| match link {
+        Link::Id(text) | Link::Alias(text) | Link::Uses(text) => Some(text),
+        Link::Refers(name) | Link::Named(name) | Link::Secret(name) => Some(name.to_string()),
+        _ => None,
+    });
+    linked.chain([Name::of(object).to_string()])
+}
+
+pub(crate) fn of_key(key: &GarageKey, directory: &Directory) -> Need {
+    let (priority, status) = (key_priority(key, directory), key.status.as_ref());
+    let may_mean_any_key = (key.id().is_none() || rotation::is_requested(key))
+        && (key.spec.import_key.is_some() || key.spec.renamed_from.is_some());
+    if may_mean_any_key
+        || key::needs_listing(key)
+        || status.is_some_and(|status| status.cluster_wide || status.bucket_count.is_some())
+    {
+        return Need::alone(priority);
+    }
+    // A rotation and a deletion also change the permissions that no object declares.
+    let undeclared =
+        status.into_iter().flat_map(|status| &status.buckets).map(|bucket| bucket.bucket_id.clone());
+    Need::of(priority, touched(key).chain(undeclared))
+}
+
+pub(crate) fn of_bucket(bucket: &GarageBucket, directory: &Directory) -> Need {
+    Need::of(bucket_priority(bucket, directory), touched(bucket))
+}
+
 fn of_edit(object: &impl Referrer, observed: Option<i64>) -> Priority {
     let generation = object.meta().generation;
     let is_edited =
@@ -25,7 +86,7 @@ fn of_edit(object: &impl Referrer, observed: Option<i64>) -> Priority {
     if is_edited && object.garage_id().is_some() { Priority::Edit } else { Priority::Routine }
 }
 
-pub(crate) fn of_key(key: &GarageKey, directory: &Directory) -> Priority {
+fn key_priority(key: &GarageKey, directory: &Directory) -> Priority {
     if key.metadata.deletion_timestamp.is_some() {
         return Priority::Revocation;
     }
@@ -40,7 +101,7 @@ pub(crate) fn of_key(key: &GarageKey, directory: &Directory) -> Priority {
     of_edit(key, key.status.as_ref().and_then(|status| status.observed_generation))
 }
 
-pub(crate) fn of_bucket(bucket: &GarageBucket, directory: &Directory) -> Priority {
+fn bucket_priority(bucket: &GarageBucket, directory: &Directory) -> Priority {
     let Some(status) = &bucket.status else { return Priority::Routine };
     let is_denied = |key: Name| !directory.allows(bucket, ToKind::GarageKey, &key);
     if !status.managed_key_grants.is_empty()

@@ -18,7 +18,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::directory::{Directory, Indexed};
-use super::is_adopted;
+use super::tenancy::{Held, Tenancy};
+use super::{condition, is_adopted};
 
 const ENTRY: &str = "record.json";
 
@@ -32,6 +33,24 @@ pub(crate) struct Record<K> {
     /// The object was deleted with `deletionPolicy: Delete`. The key is deleted when no other object asks for it (B14).
     #[serde(default, rename = "deleted")]
     pub is_deleted: bool,
+    /// Unset in the namespace of the GarageCluster, and by earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenancy: Option<Tenancy>,
+}
+
+impl<K: Indexed> Record<K> {
+    /// Whether the namespace of its object was deleted while the GarageCluster stayed (B24).
+    pub(crate) fn is_former(&self, directory: &Directory) -> bool {
+        let adopted = condition(self.object.conditions(), ConditionType::Adopted);
+        let since = adopted.map(|adopted| Held::At(adopted.last_transition_time.0));
+        self.tenancy.as_ref().map(Held::By).or(since).is_some_and(|held| {
+            directory.identities.is_former(
+                &self.object.cluster_name(),
+                &Name::of(&self.object).namespace,
+                held,
+            )
+        })
+    }
 }
 
 /// A kind that has records.
@@ -138,7 +157,12 @@ impl<K: Recorded> Record<K> {
                 directory.may_take_over(object, &Name::of(&known.object))
             }
         });
-        Self { object: object.essentials(), is_verified, is_deleted: false }
+        Self {
+            object: object.essentials(),
+            is_verified,
+            is_deleted: false,
+            tenancy: directory.identities.tenancy(object),
+        }
     }
 
     pub(crate) fn name(&self) -> Name {

@@ -3,14 +3,12 @@
 //! The new key gets everything that the previous one has, then the Secret changes, and then the overlap begins.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use holdfast_crds::buckets::{GarageKey, GarageKeyStatus, PreviousKey};
+use holdfast_crds::buckets::{GarageKey, GarageKeyStatus, PreviousKey, Rotation};
 use holdfast_crds::status::Time;
+use jiff::Timestamp;
 
 use crate::garage::buckets::{Call, KeyInfo};
-
-const OVERLAP: Duration = Duration::from_secs(24 * 3600);
 
 /// The revision that the spec asks for.
 pub(crate) fn revision(key: &GarageKey) -> Option<i64> {
@@ -18,8 +16,18 @@ pub(crate) fn revision(key: &GarageKey) -> Option<i64> {
 }
 
 /// Whether the spec asks for new credentials. A lower revision does not, so that a revert brings back no leaked key.
-pub(crate) fn is_due(key: &GarageKey) -> bool {
+pub(crate) fn is_requested(key: &GarageKey) -> bool {
     key.status.as_ref().is_some_and(|status| revision(key) > status.revision && !is_preparing(status))
+}
+
+/// Whether Garage would refuse a new key of this spec.
+pub(crate) fn would_be_expired(key: &GarageKey, now: Timestamp) -> bool {
+    key.spec.expires_at.is_some_and(|end| end.timestamp() <= now)
+}
+
+/// Whether a rotation begins.
+pub(crate) fn is_due(key: &GarageKey, now: Timestamp) -> bool {
+    is_requested(key) && !would_be_expired(key, now)
 }
 
 /// Whether the key may have had other credentials, whose permissions it was given.
@@ -40,11 +48,11 @@ pub(crate) fn begin(status: &mut GarageKeyStatus, key: &GarageKey, new: &KeyInfo
         (Some(new.access_key_id.clone()), new.created, revision(key));
 }
 
-/// Gives `new` what `old` has, including what no object declares.
+/// Gives `new` what `old` has, including what no object declares. Its expiry comes from the spec alone, because that of `old` may be
+/// a revocation, or the end of an overlap that another Kubernetes cluster has begun.
 pub(crate) fn copy(key: &GarageKey, old: &KeyInfo, new: &KeyInfo) -> Vec<Call> {
     let (id, mut calls) = (&new.access_key_id, Vec::new());
-    let keeps_expiry = key.spec.expires_at.is_none() && !key.spec.never_expires;
-    let expires = if keeps_expiry { old.expiration } else { new.expiration };
+    let expires = key.spec.expires_at;
     let create_bucket = key.spec.permissions.unwrap_or(old.permissions).create_bucket;
     if (expires, create_bucket) != (new.expiration, new.permissions.create_bucket) {
         calls.push(Call::UpdateKey { key: id.clone(), name: new.name.clone(), expires, create_bucket });
@@ -77,7 +85,7 @@ pub(crate) fn end(key: &GarageKey, replaced_at: Time, info: &KeyInfo) -> Time {
         .rotation
         .as_ref()
         .filter(|_| revision(key) >= key.status.as_ref().and_then(|status| status.revision));
-    let overlap = asked.and_then(|rotation| rotation.overlap.as_ref()?.duration().ok()).unwrap_or(OVERLAP);
+    let overlap = asked.and_then(|rotation| rotation.overlap().ok()).unwrap_or(Rotation::OVERLAP);
     let end = replaced_at.plus_seconds(i64::try_from(overlap.as_secs()).unwrap_or(i64::MAX));
     let end = info.expiration.filter(|_| asked.is_none()).unwrap_or(end);
     [key.spec.expires_at, info.expiration].into_iter().flatten().fold(end, Time::min)

@@ -26,6 +26,8 @@ pub(crate) struct Addresses {
     pub region: String,
     /// The suffix of website host names.
     pub web_domain: Option<String>,
+    /// The members have no web endpoint.
+    pub is_web_disabled: bool,
 }
 
 /// The text of an entry, without surrounding white space.
@@ -135,10 +137,7 @@ pub(crate) fn render(
             key.cluster()
         )));
     }
-    let only = match &key.spec.bucket_permissions[..] {
-        [only] if key.spec.all_buckets.is_none() => only.target(key),
-        _ => None,
-    };
+    let only = key.only_bucket();
     let object = match &only {
         Some(target @ BucketTarget::Object(name)) if catalog.check_target(key, target, None).is_ok() => {
             catalog.buckets.get(name)

@@ -310,6 +310,17 @@ fn found<T: DeserializeOwned>(
     }
 }
 
+/// Adds a page to a list, and returns the ID at which the next one starts. An older Garage ignores that, and repeats the first page.
+fn add_page(all: &mut Vec<Listed>, page: Vec<Listed>) -> Result<Option<String>, Error> {
+    if all.last().zip(page.first()).is_some_and(|(last, first)| first.id < last.id) {
+        return Err(Error::Malformed);
+    }
+    let next = page.last().filter(|_| page.len() >= LIST_LIMIT).map(|last| last.id.clone());
+    all.extend(page);
+    all.dedup_by(|one, other| one.id == other.id);
+    Ok(next)
+}
+
 impl Client {
     /// `GetBucketInfo`.
     pub(crate) async fn bucket(&self, id: &str) -> Result<Option<BucketInfo>, Error> {
@@ -333,8 +344,11 @@ impl Client {
 
     /// `ListBuckets` or `ListKeys`. A list that may be incomplete is an error.
     pub(crate) async fn list(&self, call: &str) -> Result<Vec<Listed>, Error> {
-        let all: Vec<Listed> = parse(&self.get(call).await?)?;
-        if all.len() < LIST_LIMIT { Ok(all) } else { Err(Error::Malformed) }
+        let (mut all, mut path) = (Vec::new(), call.to_owned());
+        loop {
+            let Some(offset) = add_page(&mut all, parse(&self.get(&path).await?)?)? else { return Ok(all) };
+            path = with_parameter(call, "offset", &offset);
+        }
     }
 
     /// When the oldest bucket in `ListBuckets` was created; `None` if there is none.
@@ -362,5 +376,22 @@ impl Client {
             }
             _ => parse(&answer).map(Reply::Bucket),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_page_is_followed_by_the_next_unless_garage_cannot_page() {
+        let page = |ids: std::ops::Range<usize>| {
+            ids.map(|id| Listed { id: format!("{id:05}"), global_aliases: Vec::new(), name: None }).collect()
+        };
+        let mut all = Vec::new();
+        assert_eq!(add_page(&mut all, page(0..LIST_LIMIT)), Ok(Some("09999".to_owned())));
+        assert_eq!(add_page(&mut all, page(0..LIST_LIMIT)), Err(Error::Malformed));
+        assert_eq!(add_page(&mut all, page(LIST_LIMIT - 1..LIST_LIMIT + 5)), Ok(None));
+        assert_eq!(all.len(), LIST_LIMIT + 5);
     }
 }

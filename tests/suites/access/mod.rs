@@ -1,13 +1,20 @@
 //! Access to buckets while their objects are renamed, moved, rotated and revoked, on a site with claims. Each test has its own namespaces.
 
+mod identity;
 mod isolation;
 mod renames;
+mod requests;
 mod revocation;
 mod rotation;
 mod tenant;
 
 use holdfast_tests::suite::Suite;
 use holdfast_tests::{bed, test};
+use identity::{
+    a_key_of_another_cluster_is_neither_adopted_nor_deleted,
+    a_new_namespace_inherits_nothing_from_an_earlier_one_of_its_name,
+    the_keys_of_an_earlier_release_keep_their_credentials,
+};
 use isolation::{
     a_label_does_not_defeat_the_withdrawal_of_a_grant,
     a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working,
@@ -22,6 +29,12 @@ use renames::{
     a_mistyped_or_reverted_rename_destroys_no_key,
     a_retained_bucket_and_key_are_taken_up_again_by_their_namespace,
     without_consent_nothing_moves_and_nothing_is_destroyed,
+};
+use requests::{
+    a_request_without_an_effect_is_reported_at_once_and_in_the_status,
+    a_secret_stays_until_its_replacement_is_valid,
+    an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works,
+    the_copy_of_imported_credentials_stays_until_garage_accepts_the_next,
 };
 use revocation::{
     a_bucket_and_its_key_take_six_calls, a_key_is_derived_from_the_rpc_secret_that_the_site_uses,
@@ -51,6 +64,13 @@ pub fn suite() -> Suite {
         test!(Ci, a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working),
         test!(Ci, an_import_does_not_revive_a_key_with_access_to_other_buckets),
         test!(Ci, deleting_the_namespace_of_a_cluster_changes_nothing_in_garage),
+        test!(Ci, a_key_of_another_cluster_is_neither_adopted_nor_deleted),
+        test!(Ci, a_new_namespace_inherits_nothing_from_an_earlier_one_of_its_name),
+        test!(Ci, the_keys_of_an_earlier_release_keep_their_credentials),
+        test!(Ci, an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works),
+        test!(Ci, a_secret_stays_until_its_replacement_is_valid),
+        test!(Ci, the_copy_of_imported_credentials_stays_until_garage_accepts_the_next),
+        test!(Ci, a_request_without_an_effect_is_reported_at_once_and_in_the_status),
         // Each of these has the site to itself.
         test!(Ci, a_bucket_and_its_key_take_six_calls),
         test!(Ci, a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted),

@@ -13,10 +13,9 @@ use holdfast_tests::times::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::tenant::{Shared, accepted, grant, refused, secret};
-use crate::buckets::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, writer_of};
+use super::tenant::{Shared, accepted, grant, handle, refused, secret};
+use crate::buckets::support::{BUCKET, CLUSTER, GRANT, KEY, Result, eventually, object, text, writer_of};
 
-const CLUSTER: &str = "GarageCluster";
 /// Longer than the operator reuses the health and the lists of a cluster.
 const REUSED: Duration = Duration::from_secs(16);
 
@@ -24,13 +23,6 @@ fn inject(proxies: &[AdminProxy], call: &str, fault: &Fault) {
     for proxy in proxies {
         proxy.inject(call, None, fault.clone());
     }
-}
-
-fn handle(name: &str, connect_to: Value) -> Value {
-    let mut handle = object(CLUSTER, name, json!({}));
-    (handle["apiVersion"], handle["spec"]) = (json!("garage.rajsingh.info/v1beta2"), json!({}));
-    handle["spec"]["connectTo"] = connect_to;
-    handle
 }
 
 pub async fn deleting_the_namespace_of_a_cluster_changes_nothing_in_garage(bed: Arc<Bed>) -> TestResult {
@@ -252,9 +244,12 @@ pub async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Be
     let created = world.settle(&[object(KEY, "meanwhile", json!({}))]).await;
     world.patch(CLUSTER, "site-a", source(json!(null))).await?;
     created?;
+    let tokens = world.admin_get("ListAdminTokens").await?;
+    let mut all = tokens.as_array().unwrap().iter().filter_map(|token| token["name"].as_str());
+    let salt = all.find_map(|name| name.strip_prefix("garage-holdfast/1 objects/site-a salt keys ")).unwrap();
     assert_eq!(
         text(&world.get(KEY, "meanwhile").await?, "accessKeyId"),
-        names::derive(&used, &Name::new("objects", "meanwhile"), None).id
+        names::derive(&names::salted(&used, salt), &Name::new("objects", "meanwhile"), None).id
     );
     Ok(())
 }

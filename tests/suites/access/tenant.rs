@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::sync::{OnceCell, RwLock};
 use tokio::task::JoinHandle;
 
-use crate::buckets::support::{GRANT, KEY, Result, World, eventually, object};
+use crate::buckets::support::{CLUSTER, GRANT, KEY, Result, World, eventually, object};
 
 /// The size of an application's objects.
 const SIZE: usize = 100;
@@ -248,6 +248,13 @@ pub fn grant(name: &str, from: &str, to: Value) -> Value {
     let mut spec = json!({"from": [{"kind": "GarageKey", "namespace": from}, {"kind": "GarageBucket", "namespace": from}]});
     spec["to"] = to;
     object(GRANT, name, spec)
+}
+
+pub fn handle(name: &str, connect_to: Value) -> Value {
+    let mut handle = object(CLUSTER, name, json!({}));
+    (handle["apiVersion"], handle["spec"]) = (json!("garage.rajsingh.info/v1beta2"), json!({}));
+    handle["spec"]["connectTo"] = connect_to;
+    handle
 }
 
 /// `spec` with further fields.

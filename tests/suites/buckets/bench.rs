@@ -1,5 +1,6 @@
 //! Measures the creation and deletion of many buckets and keys, for `make bench`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,11 +62,24 @@ pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
+/// The number of Admin API calls so far, by their names.
+async fn calls(world: &World) -> Result<BTreeMap<String, u64>> {
+    let series = |line: &str| {
+        let (call, count) = line.split_once(&format!("{CALLS}{{call=\""))?.1.split_once("\"} ")?;
+        Some((call.to_owned(), count.parse().ok()?))
+    };
+    Ok(world.metrics().await?.lines().filter_map(series).collect())
+}
+
 async fn measure(world: &World, what: &str, work: impl Future<Output = Result>) -> Result {
-    let (started, before) = (Instant::now(), world.metric(CALLS, "").await?);
+    let (started, before) = (Instant::now(), calls(world).await?);
     work.await?;
-    let took = started.elapsed().as_secs();
-    println!("  {what}: {took} s, {} Admin API calls", world.metric(CALLS, "").await? - before);
+    let (took, mut made) = (started.elapsed().as_secs(), calls(world).await?);
+    made.retain(|call, count| {
+        *count -= before.get(call).unwrap_or(&0);
+        *count > 0
+    });
+    println!("  {what}: {took} s, {} Admin API calls: {made:?}", made.values().sum::<u64>());
     Ok(())
 }
 

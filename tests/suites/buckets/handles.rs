@@ -11,9 +11,7 @@ use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::support::{BUCKET, KEY, Result, World, changes, object, text, writer_of};
-
-const CLUSTER: &str = "GarageCluster";
+use super::support::{BUCKET, CLUSTER, KEY, Result, World, changes, object, text, writer_of};
 
 /// Terminates TLS in front of a member's Admin API. Returns its URL and its CA.
 async fn reverse_proxy(bed: &Bed, garage: SocketAddr) -> Result<(String, String)> {
@@ -58,6 +56,11 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
         spec["clusterRef"] = json!({"name": "nas"});
         object(kind, name, spec)
     };
+    // What the other operator derived for this name from this secret.
+    let derived = json!({
+        "accessKeyId": "GKcbf7bd2665068c4ff37c09e2", "secretAccessKey": "be3c1f9892bd6fcd1930483dd13196541fe9aadba9ad2c1abac51acc4bbadd76",
+    });
+    world.admin_post("ImportKey", derived.clone()).await?;
     bed.kubectl(&["create", "namespace", "remote"]).await?;
     let (bucket, key) = (
         on_handle(BUCKET, "remote/backups", json!({})),
@@ -68,8 +71,7 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
     secret["stringData"]["ca.crt"] = json!(ca);
     world.apply(&[secret]).await?;
     world.until(CLUSTER, "remote/nas", |handle| handle["status"]["phase"] == "Running").await?;
-    // What the other operator derived for this name from this secret.
-    assert_eq!(text(&world.ready(KEY, "remote/backups").await?, "accessKeyId"), "GKcbf7bd2665068c4ff37c09e2");
+    assert_eq!(text(&world.ready(KEY, "remote/backups").await?, "accessKeyId"), derived["accessKeyId"]);
     assert_eq!(world.data("remote/backups").await?["endpoint"], "https://s3.nas.example");
     world.put("remote/backups", "backups").await?;
 

@@ -31,6 +31,7 @@ use quotas::a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised;
 use recovery::{
     a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command, an_empty_garage_is_not_covered_up,
     an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved,
+    another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access,
     buckets_and_keys_come_back_from_their_manifests_alone,
 };
 use serde_json::json;
@@ -50,6 +51,7 @@ pub fn suite() -> Suite {
             test!(Ci, buckets_and_keys_come_back_from_their_manifests_alone),
             test!(Ci, a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
             test!(Ci, an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved),
+            test!(Ci, another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access),
             test!(Soak, an_empty_garage_is_not_covered_up),
             test!(Ci, a_malformed_object_does_not_stop_the_others),
             test!(Ci, failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
@@ -269,7 +271,7 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
     world
         .patch(KEY, "auditor", json!({"spec": {"allBuckets": null, "expiresAt": "2020-01-01T00:00:00Z"}}))
         .await?;
-    let auditor = world.ready(KEY, "auditor").await?;
+    let auditor = world.decided(KEY, "auditor").await?;
     assert_eq!(
         json!([auditor["status"]["phase"], auditor["status"]["clusterWide"], auditor["status"]["buckets"]]),
         json!(["Expired", false, null])

@@ -9,9 +9,9 @@ use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
-use super::support::{BUCKET, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of};
-
-const CLUSTER: &str = "GarageCluster";
+use super::support::{
+    BUCKET, CLUSTER, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of,
+};
 
 fn secret(namespace: &str, name: &str, data: Value) -> Value {
     let mut secret =
@@ -67,13 +67,10 @@ async fn entries(world: &World, place: &str) -> Result<Vec<String>> {
         (world.admin_get("ListAdminTokens").await?, format!("garage-holdfast/1 {place}/nas "));
     let names =
         tokens.as_array().unwrap().iter().filter_map(|token| token["name"].as_str()?.strip_prefix(&prefix));
-    Ok(names.map(str::to_owned).collect())
-}
-
-/// Waits for this reason, and returns the command at the end of its message.
-async fn command(world: &World, kind: &str, name: &str, reason: &str) -> Result<String> {
-    let found = world.until(kind, name, |object| condition(object, "Ready")["reason"] == reason).await?;
-    Ok(condition(&found, "Ready")["message"].as_str().unwrap().split_once("run: ").unwrap().1.to_owned())
+    // The UIDs change with each rebuild.
+    let evidence =
+        names.filter(|name| !name.starts_with("salt ")).filter_map(|name| name.split(" uids=").next());
+    Ok(evidence.map(str::to_owned).collect())
 }
 
 /// Deletes a handle and then its objects, so that Garage keeps everything.
@@ -197,7 +194,7 @@ pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
     let mut commands = Vec::new();
     for object in &objects {
         commands
-            .push(command(&world, object["kind"].as_str().unwrap(), &name(object), "EvidenceMissing").await?);
+            .push(world.command(object["kind"].as_str().unwrap(), &name(object), "EvidenceMissing").await?);
     }
     assert!(changes(&proxies).iter().all(|call| !call.contains("Create") && !call.contains("Import")));
     "kubectl annotate garagekey visitor -n shop garage.rajsingh.info/new-key=true"
@@ -247,7 +244,7 @@ pub async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_ha
 
     objects[0]["spec"]["globalAlias"] = json!("pictures");
     world.apply(&[&site[..], &objects].concat()).await?;
-    bed.shell(&command(&world, BUCKET, "old/pictures", "EvidenceMissing").await?).await?;
+    bed.shell(&world.command(BUCKET, "old/pictures", "EvidenceMissing").await?).await?;
     let after = ids(&world, &objects).await?;
     assert!(after[0] == before[0] && after[1] != before[1], "{before:?} became {after:?}");
     prune(&world, &["old"]).await
@@ -257,8 +254,8 @@ pub async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_ha
 struct Empty {
     url: String,
     token: String,
-    _daemon: Daemon,
-    _folder: tempfile::TempDir,
+    daemon: Daemon,
+    folder: tempfile::TempDir,
 }
 
 impl Empty {
@@ -277,13 +274,28 @@ impl Empty {
         let mut daemon =
             Daemon::new("empty-garage", assets::garage(assets::GARAGE)?, arguments, folder.path());
         daemon.start()?;
-        let empty = Self { url: format!("http://{host}:4903"), token, _daemon: daemon, _folder: folder };
+        let empty = Self { url: format!("http://{host}:4903"), token, daemon, folder };
         let status = eventually("the empty Garage", || empty.call("GetClusterStatus", None)).await?;
         let role =
             json!({"id": status["nodes"][0]["id"], "zone": "here", "capacity": 1_000_000_000, "tags": []});
         empty.call("UpdateClusterLayout", Some(json!({"roles": [role]}))).await?;
         empty.call("ApplyClusterLayout", Some(json!({"version": 1}))).await?;
         Ok(empty)
+    }
+
+    /// Stops Garage, copies a directory of its metadata to another, and starts it again.
+    async fn copy(&mut self, from: &str, to: &str) -> Result {
+        self.daemon.terminate().await?;
+        let script = format!("rm -rf {to} && cp -r {from} {to}");
+        assert!(
+            std::process::Command::new("sh")
+                .args(["-c", &script])
+                .current_dir(self.folder.path())
+                .status()?
+                .success()
+        );
+        self.daemon.start()?;
+        eventually("Garage", || self.call("GetClusterHealth", None)).await.map(drop)
     }
 
     async fn call(&self, call: &str, body: Option<Value>) -> Result<Value> {
@@ -293,6 +305,63 @@ impl Empty {
             &request.bearer_auth(&self.token).send().await?.error_for_status()?.text().await?,
         )?)
     }
+}
+
+pub async fn another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let world = World::new(bed.clone()).await?;
+    let mut other = Empty::start(&world).await?;
+    let mut keys =
+        ["deleted", "narrowed", "rotated"].map(|name| on("again", KEY, &format!("again/{name}"), json!({})));
+    let mut site = [&[namespace("again")], &handle(&world, "again", &world.site.token, "ef")[..]].concat();
+    world.apply(&[&site[..], &keys[..1]].concat()).await?;
+    let first = ids(&world, &keys[..1]).await?;
+    prune(&world, &["again"]).await?;
+    bed.kubectl(&["-n", "again", "delete", "secrets", "--all"]).await?;
+
+    site[2]["spec"]["connectTo"]["adminApiEndpoint"] = json!(other.url);
+    keys[1] = on("again", KEY, "again/narrowed", writer_of("ledgers"));
+    world.apply(&[&site[..], &[on("again", BUCKET, "again/ledgers", json!({}))], &keys].concat()).await?;
+    let before = ids(&world, &keys).await?;
+    assert_ne!(before[0], first[0], "only the RPC secret is the same");
+
+    world.patch(KEY, "again/rotated", json!({"spec": {"rotation": {"revision": 1}}})).await?;
+    ids(&world, &keys[2..]).await?;
+    other.copy("meta", "snapshot").await?;
+    world.delete(KEY, "again/deleted").await?;
+    world.patch(KEY, "again/narrowed", json!({"spec": {"bucketPermissions": null}})).await?;
+    world.patch(KEY, "again/rotated", json!({"spec": {"rotation": {"overlap": "0s"}}})).await?;
+    world.gone(KEY, "again/deleted").await?;
+    world.ready(KEY, "again/narrowed").await?;
+    world.until(KEY, "again/rotated", |key| key["status"]["previousKeys"].is_null()).await?;
+
+    other.copy("snapshot", "meta").await?;
+    // After an edit of the handle, the operator checks everything at once.
+    let check = async |url: &str| {
+        world.patch(CLUSTER, "again/nas", json!({"spec": {"s3Api": {"publicEndpoint": url}}})).await
+    };
+    check("https://one.example").await?;
+    let lists =
+        |handle: &Value, id: &str| condition(handle, "UnownedKeys")["message"].to_string().contains(id);
+    world
+        .until(CLUSTER, "again/nas", |handle| lists(handle, &before[0]) && lists(handle, &before[2]))
+        .await?;
+    assert_eq!(world.metric("buckets_unowned_keys", "namespace=\"again\"").await?, 2);
+    let has_returned =
+        |key: &Value| condition(key, "PermissionsConfigured")["reason"] == "RevokedPermissionReturned";
+    world.until(KEY, "again/narrowed", has_returned).await?;
+
+    for id in [&before[0], &before[2]] {
+        other
+            .call(&format!("UpdateKey?id={id}"), Some(json!({"expiration": "2020-01-01T00:00:00Z"})))
+            .await?;
+    }
+    world.apply(&keys[1..2]).await?;
+    check("https://two.example").await?;
+    world.until(CLUSTER, "again/nas", |handle| condition(handle, "UnownedKeys").is_null()).await?;
+    world.until(KEY, "again/narrowed", |key| !has_returned(key)).await?;
+    prune(&world, &["again"]).await
 }
 
 pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
@@ -328,11 +397,11 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     }
     let added = [on("scoped", BUCKET, "scoped/added", json!({})), on("spare", KEY, "spare/added", json!({}))];
     world.apply(&added).await?;
-    let confirmation = command(&world, BUCKET, "spare/only", "LossUnconfirmed").await?;
+    let confirmation = world.command(BUCKET, "spare/only", "LossUnconfirmed").await?;
     for name in ["spare/only", "spare/added"] {
-        assert_eq!(command(&world, KEY, name, "LossUnconfirmed").await?, confirmation);
+        assert_eq!(world.command(KEY, name, "LossUnconfirmed").await?, confirmation);
     }
-    command(&world, BUCKET, "scoped/unrecorded", "LossUnconfirmed").await?;
+    world.command(BUCKET, "scoped/unrecorded", "LossUnconfirmed").await?;
     for list in ["ListBuckets", "ListKeys"] {
         assert_eq!(empty.call(list, None).await?, json!([]));
     }
@@ -343,8 +412,6 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     .await?;
 
     point("scoped", &format!("http://{}", world.members[0].admin())).await?;
-    // With the same RPC secret, the new key would have the credentials of the lost one.
-    world.apply(&handle(&world, "spare", &world.site.token, "ee")[..1]).await?;
     bed.shell(&confirmation).await?;
     assert_eq!(
         world.ready(BUCKET, "scoped/unrecorded").await?["status"]["bucketId"],
@@ -359,7 +426,7 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     // The first Garage has the earlier bucket and key, as one that was restored from a snapshot would.
     point("spare", &format!("http://{}", world.members[0].admin())).await?;
     for kind in [BUCKET, KEY] {
-        bed.shell(&command(&world, kind, "spare/only", "EvidenceMissing").await?).await?;
+        bed.shell(&world.command(kind, "spare/only", "EvidenceMissing").await?).await?;
     }
     assert_eq!(ids(&world, &lost).await?, before);
     prune(&world, &["spare"]).await

@@ -20,6 +20,7 @@ pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Sen
 
 pub const BUCKET: &str = "GarageBucket";
 pub const KEY: &str = "GarageKey";
+pub const CLUSTER: &str = "GarageCluster";
 pub const GRANT: &str = "GarageReferenceGrant";
 const WITHIN: Duration = Duration::from_secs(400);
 
@@ -179,6 +180,22 @@ impl World {
             condition(object, "Ready")["message"].as_str().is_some_and(|message| message.contains(words))
         })
         .await
+    }
+
+    /// Waits until the operator has reported on the current spec, whatever the result.
+    pub async fn decided(&self, kind: &str, name: &str) -> Result<Value> {
+        self.until(kind, name, |object| {
+            let ready = condition(object, "Ready");
+            ready["observedGeneration"] == object["metadata"]["generation"]
+                && object["status"]["phase"] != "Pending"
+        })
+        .await
+    }
+
+    /// Waits for this reason, and returns the command at the end of its message.
+    pub async fn command(&self, kind: &str, name: &str, reason: &str) -> Result<String> {
+        let found = self.until(kind, name, |object| condition(object, "Ready")["reason"] == reason).await?;
+        Ok(condition(&found, "Ready")["message"].as_str().unwrap().split_once("run: ").unwrap().1.to_owned())
     }
 
     pub async fn gone(&self, kind: &str, name: &str) -> Result {

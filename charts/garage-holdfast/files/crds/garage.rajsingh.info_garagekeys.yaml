@@ -144,7 +144,7 @@ spec:
                 - Retain
                 type: string
               expiresAt:
-                description: When Garage stops accepting the key. Nothing is rotated or deleted then.
+                description: When Garage stops accepting the key. Nothing is rotated or deleted then. If unset, the key keeps the expiry that it has.
                 format: date-time
                 type: string
               importKey:
@@ -485,6 +485,11 @@ spec:
                 description: The `rotation.revision` of the current key.
                 format: int64
                 type: integer
+              revokedBuckets:
+                description: The IDs of the last 200 buckets on which the key has lost its permissions. The operator reports it if they return undeclared.
+                items:
+                  type: string
+                type: array
               secretRef:
                 description: The generated Secret.
                 properties:

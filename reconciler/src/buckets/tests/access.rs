@@ -376,7 +376,7 @@ fn a_rotation_only_moves_forward_and_never_extends_a_key() {
     let key = |spec: Value, revision: Value| {
         placed::<GarageKey>("a/app", spec, json!({"accessKeyId": "K", "revision": revision}))
     };
-    let is_due = |asked: Value, have: Value| rotation::is_due(&key(json!({"rotation": asked}), have));
+    let is_due = |asked: Value, have: Value| rotation::is_due(&key(json!({"rotation": asked}), have), now());
     assert!(is_due(json!({"revision": 1}), Value::Null) && is_due(json!({"revision": 3}), json!(2)));
     assert!(
         !is_due(json!({"revision": 2}), json!(2))
@@ -528,10 +528,69 @@ fn a_reverted_rotation_keeps_its_overlap() {
 fn a_renamed_key_finds_the_credentials_of_its_earlier_name_after_a_rebuild() {
     let earlier = holdfast_crds::buckets::names::derive(&[1; 32], &Name::new("a", "app"), None);
     for spec in [json!({"renamedFrom": {"name": "app"}}), json!({"secretTemplate": {"name": "app"}})] {
-        let candidates =
-            key::Candidates::derived(&placed("a/new", spec, Value::Null), &[1; 32], &Directory::default());
-        assert_eq!(candidates.iter().collect::<Vec<_>>(), [&candidates.current, &earlier]);
+        let key = placed("a/new", spec, Value::Null);
+        let derivation = key::Derivation { key: &key, rpc_secret: [1; 32] };
+        assert_eq!(
+            derivation.candidates(&[], &Directory::default()),
+            [derivation.current(None), earlier.clone()]
+        );
     }
+}
+
+#[test]
+fn a_new_key_gets_its_expiry_from_the_spec_alone() {
+    let hour = Some(Time::new(now()).plus_seconds(3600));
+    let copied = |spec: Value, old, new| {
+        let [old, new] = [old, new].map(|expiration| KeyInfo { expiration, ..KeyInfo::default() });
+        rotation::copy(&key_k("a/app", spec), &old, &new).iter().map(ToString::to_string).collect::<String>()
+    };
+    // Another Kubernetes cluster has begun the overlap, or the key was revoked.
+    for old in [hour, Some(key::suspended())] {
+        assert_eq!(copied(json!({}), old, None), "");
+    }
+    assert!(copied(json!({}), None, Some(key::suspended())).contains("expiry to never"));
+    assert!(copied(json!({"expiresAt": hour}), None, None).contains(&hour.unwrap().to_string()));
+}
+
+#[test]
+fn objects_that_concern_the_same_bucket_or_key_never_run_side_by_side() {
+    let directory = Directory::default();
+    let bucket = |name, spec| pace::of_bucket(&placed(name, spec, Value::Null), &directory);
+    let key = |name, spec, status| pace::of_key(&placed(name, spec, status), &directory);
+    let reading = |name| key(name, json!({"bucketPermissions": [reader("a/data")]}), Value::Null);
+    let data = pace::of_bucket(
+        &bucket_b("a/data", json!({"keyPermissions": [{"keyRef": {"name": "named"}, "read": true}]})),
+        &directory,
+    );
+    for other in [
+        reading("a/app"),
+        bucket("b/renamed", json!({"globalAlias": "data"})),
+        bucket("b/pinned", json!({"bucketId": "B"})),
+        key("a/named", json!({}), Value::Null),
+        key(
+            "b/by-hand",
+            json!({}),
+            json!({"accessKeyId": "K", "buckets": [{"bucketId": "B", "read": true}]}),
+        ),
+        key("b/all", json!({"allBuckets": {"read": true}}), Value::Null),
+        key(
+            "b/by-alias",
+            json!({"bucketPermissions": [{"globalAlias": "second-alias", "read": true}]}),
+            Value::Null,
+        ),
+    ] {
+        assert!(data.overlaps(&other), "{other:?}");
+    }
+    let plain = key("b/plain", json!({}), Value::Null);
+    assert!(reading("a/app").overlaps(&reading("b/other")));
+    assert!(plain.overlaps(&key("b/heir", json!({"secretTemplate": {"name": "plain"}}), Value::Null)));
+    assert!(plain.overlaps(&key(
+        "a/import",
+        json!({"importKey": {"secretRef": {"name": "login"}}}),
+        Value::Null
+    )));
+    assert!(!data.overlaps(&plain) && !data.overlaps(&bucket("a/more", json!({}))));
+    assert!(reading("b/plain").covers(&plain) && !plain.covers(&reading("b/plain")));
 }
 
 #[test]

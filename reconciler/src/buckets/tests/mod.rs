@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::needless_pass_by_value)]
 
 mod access;
+mod identity;
 mod recovery;
 
 use std::sync::Arc;

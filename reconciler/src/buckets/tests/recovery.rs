@@ -12,12 +12,12 @@ use crate::garage::ledger::{Entry, Stored};
 
 const NONE: [&str; 0] = [];
 
-fn cluster() -> Name {
+pub(super) fn cluster() -> Name {
     Name::new("garage", "garage")
 }
 
 /// Entries of the form `KIND SUBJECT VALUE`, oldest first. The token of each is its position.
-fn entries(cluster: &str, lines: &[&str]) -> Vec<Stored> {
+pub(super) fn entries(cluster: &str, lines: &[&str]) -> Vec<Stored> {
     let stored = |(index, line): (usize, &&str)| {
         let [kind, subject, value] =
             line.splitn(3, ' ').map(str::to_owned).collect::<Vec<_>>().try_into().unwrap();
@@ -31,7 +31,7 @@ fn entries(cluster: &str, lines: &[&str]) -> Vec<Stored> {
     lines.iter().enumerate().map(stored).collect()
 }
 
-fn ledger(lines: &[&str]) -> Ledger {
+pub(super) fn ledger(lines: &[&str]) -> Ledger {
     // Two members have answered.
     Ledger::new(&cluster(), [entries("garage/garage", lines), entries("garage/garage", lines)].concat())
 }
@@ -40,7 +40,7 @@ fn new<K: DeserializeOwned>(name: &str, spec: Value) -> K {
     placed(name, spec, Value::Null)
 }
 
-fn confirm(world: &mut World, key: &str, value: &str) {
+pub(super) fn confirm(world: &mut World, key: &str, value: &str) {
     assert!(world.0.set_confirmations(&cluster(), [(key.to_owned(), value.to_owned())].into()));
 }
 
@@ -142,9 +142,9 @@ fn the_ledger_follows_its_objects_and_a_settled_one_causes_no_write() {
         (&[line, "key a/app L", "bucket b/data K"], false, &[]),
     ] {
         let removes = removes.iter().map(ToString::to_string).collect();
-        assert_eq!(ledger(lines).upkeep(&wanted), Ok(Upkeep { adds, removes }), "{lines:?}");
+        assert_eq!(ledger(lines).upkeep(&wanted, false), Ok(Upkeep { adds, removes }), "{lines:?}");
     }
-    assert_eq!(ledger(&vec!["member one two"; 9000]).upkeep(&wanted), Err(Unstored::Full));
+    assert_eq!(ledger(&vec!["member one two"; 9000]).upkeep(&wanted, false), Err(Unstored::Full));
 }
 
 #[test]

@@ -12,11 +12,12 @@ use tokio::time::Instant;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, Managed, Run};
-use super::{loss, recovery};
+use super::{adoption, loss, recovery};
+use crate::buckets::adoption::{Basis, Found};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Unstored};
-use crate::buckets::pace::{self, Priority};
-use crate::buckets::{Failure, bucket, condition, handover, import};
+use crate::buckets::pace::{self, Need};
+use crate::buckets::{Failure, bucket, condition, handover, ignored, import};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{BucketInfo, Call, Reply};
 
@@ -39,7 +40,7 @@ impl Managed for GarageBucket {
         }
     }
 
-    fn priority(&self, directory: &Directory) -> Priority {
+    fn need(&self, directory: &Directory) -> Need {
         pace::of_bucket(self, directory)
     }
 
@@ -116,6 +117,8 @@ impl Managed for GarageBucket {
         observe(run, &connection, &info).await;
         let lifecycle = lifecycle_condition(&run.object, &info);
         run.set(ConditionType::LifecycleConfigured, lifecycle);
+        let ignored = ignored::of_bucket(&run.object, &connection.addresses);
+        run.announce(ConditionType::RequestIgnored, ignored, true).await;
         if let Some(failure) = plan.failure {
             return Err(failure);
         }
@@ -170,6 +173,8 @@ impl Managed for GarageBucket {
         let connection = run.session.connect().await?;
         let mut seen = Vec::new();
         if let Some(id) = &recorded {
+            let ignored = ignored::of_bucket(&run.object, &connection.addresses);
+            run.announce(ConditionType::RequestIgnored, ignored, true).await;
             remove_uploads(run, &connection, id).await?;
             seen = run.session.bucket_everywhere(&connection, id).await?;
             if seen.is_empty() {
@@ -265,11 +270,9 @@ async fn take_up(run: &mut Run<'_, GarageBucket>, connection: &Connection) -> Re
     else {
         return Ok(());
     };
-    run.status = status;
-    run.store().await?;
-    let id = run.object.id().unwrap_or_default();
-    run.event(false, "TookOver", &format!("Took over bucket {id} from GarageBucket {previous}")).await;
-    Ok(())
+    let id = status.bucket_id.clone().unwrap_or_default();
+    let found = Found { id, created: None, basis: Basis::Record(previous), is_known: false };
+    adoption::adopt(run, connection, &found, status).await
 }
 
 /// The object's bucket; `None` if an inherited object would need a new one.

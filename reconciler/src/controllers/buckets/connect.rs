@@ -199,6 +199,7 @@ fn addresses(cluster: &GarageCluster, domain: &str) -> Addresses {
         },
         region: set(s3.region.as_ref()).unwrap_or("garage").to_owned(),
         web_domain: web_domain.filter(|_| web.enabled != Some(false)),
+        is_web_disabled: is_local && web.enabled == Some(false),
     }
 }
 

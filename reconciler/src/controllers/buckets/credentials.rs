@@ -5,6 +5,7 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey, ImportKey, Name};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, CredentialsReason};
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::status::Time;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -12,9 +13,12 @@ use serde_json::json;
 use super::connect::{Connection, rpc_secret};
 use super::kubernetes::post;
 use super::object::KeyRun;
-use super::{Kind, Shared};
+use super::{Kind, Shared, adoption, ledger};
+use crate::buckets::adoption::{Basis, Found};
+use crate::buckets::evidence::Evidence;
 use crate::buckets::handover::{Origin, may_adopt, renamed_from};
-use crate::buckets::key::Candidates;
+use crate::buckets::key::Derivation;
+use crate::buckets::rotation::is_requested;
 use crate::buckets::{Failure, condition, evidence, import, secret};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{Call, KeyInfo};
@@ -71,20 +75,33 @@ pub(super) async fn of(
     Ok(Credentials { id: run.session.unmask(connection, &info.access_key_id).await?, secret })
 }
 
-/// Which key a new GarageKey imports. The ID is not checked, and must not be shown.
-pub(super) async fn origin(shared: &Shared, key: &GarageKey) -> Result<Origin, Failure> {
-    let Some((import, name)) = source(key) else {
-        let inline = |import: &ImportKey| Origin::Imported(import.access_key_id.clone().unwrap_or_default());
-        return Ok(key.spec.import_key.as_ref().map_or(Origin::Derived, inline));
-    };
-    let credentials = match own_snapshot(shared, key).await? {
+/// The credentials that a GarageKey imports, if they can be read. Its reconcile reports why not.
+async fn offered(shared: &Shared, key: &GarageKey) -> Result<Option<Credentials>, Failure> {
+    let Some((import, name)) = source(key) else { return Ok(key.spec.import_key.as_ref().map(inline)) };
+    Ok(match own_snapshot(shared, key).await? {
         Some(copy) => secret::credentials(&copy, None).ok(),
         None => {
             shared.secret(&name).await?.and_then(|source| secret::credentials(&source, Some(import)).ok())
         }
-    };
-    // The reconcile of that GarageKey reports why its Secret cannot be read.
-    Ok(credentials.map_or(Origin::Unknown, |credentials| Origin::Imported(credentials.id)))
+    })
+}
+
+fn inline(import: &ImportKey) -> Credentials {
+    let (id, secret) = (import.access_key_id.clone(), import.secret_access_key.clone());
+    Credentials { id: id.unwrap_or_default(), secret: secret.unwrap_or_default() }
+}
+
+/// Which key a new GarageKey imports. The ID is not checked, and must not be shown.
+pub(super) async fn origin(shared: &Shared, key: &GarageKey) -> Result<Origin, Failure> {
+    let otherwise = if key.spec.import_key.is_some() { Origin::Unknown } else { Origin::Derived };
+    Ok(offered(shared, key).await?.map_or(otherwise, |credentials| Origin::Imported(credentials.id)))
+}
+
+/// Describes a key that a record, the ledger or a confirmation leads to.
+pub(super) async fn found(run: &KeyRun<'_>, info: &KeyInfo, basis: Basis) -> Result<Found, Failure> {
+    let offered = offered(run.shared, &run.object).await?;
+    let is_known = offered.is_some_and(|offered| Some(offered.secret) == info.secret_access_key);
+    Ok(Found { id: info.access_key_id.clone(), created: info.created, basis, is_known })
 }
 
 /// The credentials that the source has now.
@@ -104,18 +121,36 @@ async fn read_source(
     Ok(credentials)
 }
 
-/// The imported or derived credentials. An imported Secret is copied on first use.
-pub(super) async fn candidates(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Candidates, Failure> {
+/// The credentials that the object can prove to be its own, in the order in which they are looked for.
+pub(super) async fn candidates(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+) -> Result<Vec<Credentials>, Failure> {
+    if let Some(imported) = imported(run, connection).await? {
+        return Ok(vec![imported]);
+    }
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    let derivation = derivation(run, connection).await?;
+    Ok(run.shared.decide(|directory| derivation.candidates(&ledger.salts, directory)))
+}
+
+/// Those among them that an interrupted creation may have used.
+pub(super) async fn own(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Vec<Credentials>, Failure> {
+    if let Some(imported) = imported(run, connection).await? {
+        return Ok(vec![imported]);
+    }
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    Ok(derivation(run, connection).await?.own(&ledger.salts))
+}
+
+async fn derivation<'a>(run: &'a KeyRun<'_>, connection: &Connection) -> Result<Derivation<'a>, Failure> {
+    Ok(Derivation { key: &run.object, rpc_secret: rpc_secret(run.shared, connection).await? })
+}
+
+/// The imported credentials; `None` for a derived key. An imported Secret is copied on first use.
+async fn imported(run: &KeyRun<'_>, connection: &Connection) -> Result<Option<Credentials>, Failure> {
     let (shared, key) = (run.shared, &run.object);
-    let Some(import) = &key.spec.import_key else {
-        let rpc = rpc_secret(shared, connection).await?;
-        return Ok(shared.decide(|directory| Candidates::derived(key, &rpc, directory)));
-    };
-    let imported = Candidates::imported;
-    let Some((_, name)) = source(key) else {
-        let (id, secret) = (import.access_key_id.clone(), import.secret_access_key.clone());
-        return Ok(imported(Credentials { id: id.unwrap_or_default(), secret: secret.unwrap_or_default() }));
-    };
+    let Some((import, name)) = source(key) else { return Ok(key.spec.import_key.as_ref().map(inline)) };
     let copy = snapshot_name(key);
     if let Some(stored) = shared.secret(&copy).await? {
         let left = secret::credentials(&stored, None).ok().filter(|_| secret::is_left_snapshot(&stored));
@@ -134,7 +169,7 @@ pub(super) async fn candidates(run: &mut KeyRun<'_>, connection: &Connection) ->
         if key.id() != Some(&credentials.id) {
             import::check_id(&credentials, import, &name, shared.secret(&name).await?.as_ref())?;
         }
-        return Ok(imported(credentials));
+        return Ok(Some(credentials));
     }
     let credentials = read_source(shared, connection, import, &name).await?;
     if key.metadata.deletion_timestamp.is_none() {
@@ -146,33 +181,52 @@ pub(super) async fn candidates(run: &mut KeyRun<'_>, connection: &Connection) ->
             )
             .await?;
     }
-    Ok(imported(credentials))
+    Ok(Some(credentials))
 }
 
-/// Makes the next import use what the source has now. That must be another key.
-pub(super) async fn read_source_again(run: &mut KeyRun<'_>, connection: &Connection) -> Result<(), Failure> {
-    let Some((import, name)) = source(&run.object) else { return Ok(()) };
+/// The key of the revision that the spec asks for. The copy of imported credentials changes only once Garage has accepted them (B26).
+pub(super) async fn next(run: &mut KeyRun<'_>, connection: &Connection) -> Result<KeyInfo, Failure> {
+    let key = run.object.clone();
+    let Some((import, name)) = source(&key) else {
+        // An interrupted rotation, or another Kubernetes cluster, may have created it.
+        for credentials in own(run, connection).await? {
+            if let Some(info) = existing(run, connection, &credentials).await?
+                && accept(run, connection, &info).await?
+            {
+                return Ok(info);
+            }
+        }
+        return create(run, connection).await;
+    };
     let credentials = read_source(run.shared, connection, import, &name).await?;
-    if run.object.ids().any(|id| id == credentials.id || id == import::mask(&credentials.id)) {
+    if key.ids().any(|id| id == credentials.id || id == import::mask(&credentials.id)) {
         return Err(Failure::waiting(format!(
             "spec.rotation.revision asks for new credentials, but Secret {name} has an access key ID that this object already uses; \
              put a new ID and a new secret key in it, or lower the revision"
         )));
     }
-    let copy = own_snapshot(run.shared, &run.object).await?;
-    match copy.filter(|copy| secret::credentials(copy, None).ok().as_ref() != Some(&credentials)) {
-        Some(copy) => run.shared.delete_secret(&copy.metadata).await,
-        None => Ok(()),
+    let info = import_key(run, connection, &credentials).await?;
+    let (copy, wanted) = (snapshot_name(&key), secret::snapshot(&key, &credentials));
+    match own_snapshot(run.shared, &key).await? {
+        Some(stored) if stored.data == wanted.data => {}
+        Some(stored) => run.shared.recreate_secret(&stored.metadata, wanted).await?,
+        None => {
+            let api = run.shared.secrets(&copy.namespace);
+            run.shared.write(&format!("create Secret {copy}"), api.create(&post(), &wanted)).await?;
+        }
     }
+    Ok(info)
 }
 
-/// Whether a derived ID is that of a key which has moved to another namespace (B19).
-async fn is_foreign(run: &mut KeyRun<'_>, connection: &Connection, id: &str) -> Result<bool, Failure> {
-    if run.object.spec.import_key.is_some() {
-        return Ok(false);
-    }
+/// Whether another object, a record or the ledger has this ID for somebody else.
+async fn is_taken(run: &mut KeyRun<'_>, connection: &Connection, id: &str) -> Result<bool, Failure> {
     let ledger = run.session.ledger(connection).await?.unwrap_or_default();
-    Ok(run.shared.decide(|directory| evidence::is_foreign(&run.object, id, &ledger, directory)))
+    let key = &run.object;
+    Ok(run.shared.decide(|directory| {
+        key.check_owner(directory.owner(&key.cluster(), id)).is_err()
+            || !may_adopt(key, id, directory)
+            || (key.spec.import_key.is_none() && evidence::has_moved(key, id, &ledger, directory))
+    }))
 }
 
 /// The existing key that has these credentials and no other owner.
@@ -181,34 +235,52 @@ pub(super) async fn existing(
     connection: &Connection,
     credentials: &Credentials,
 ) -> Result<Option<KeyInfo>, Failure> {
-    let (key, id) = (&run.object, &credentials.id);
-    if !run.shared.decide(|directory| {
-        key.check_owner(directory.owner(&key.cluster(), id)).is_ok() && may_adopt(key, id, directory)
-    }) {
+    if is_taken(run, connection, &credentials.id).await? {
         return Ok(None);
     }
-    if is_foreign(run, connection, id).await? {
-        return Ok(None);
-    }
-    let info = run.session.unlikely_key(connection, id).await?;
+    let info = run.session.unlikely_key(connection, &credentials.id).await?;
     Ok(info.filter(|info| info.secret_access_key.as_ref() == Some(&credentials.secret)))
 }
 
-/// Accepts a key whose credentials the object has shown.
-fn accept(run: &mut KeyRun<'_>, info: KeyInfo) -> Result<KeyInfo, Failure> {
-    if run.object.spec.import_key.is_some() {
-        run.shared.decide(|directory| import::check_existing(&run.object, &info, directory))?;
+/// Describes an existing key that has the object's credentials.
+pub(super) fn matching(key: &GarageKey, info: &KeyInfo) -> Found {
+    let is_known = key.spec.import_key.is_some();
+    Found { id: info.access_key_id.clone(), created: info.created, basis: Basis::Credentials, is_known }
+}
+
+/// Returns whether the object gets an existing key that has its credentials. If not, it can derive others.
+async fn accept(run: &mut KeyRun<'_>, connection: &Connection, info: &KeyInfo) -> Result<bool, Failure> {
+    let found = matching(&run.object, info);
+    if found.is_known {
+        run.shared.decide(|directory| import::check_existing(&run.object, info, directory))?;
+    } else if !is_requested(&run.object) || run.object.id().is_none() {
+        let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+        if evidence::is_named_for(&run.object, &found.id, &ledger) {
+            return Ok(false);
+        }
     }
-    run.is_verified = true;
-    Ok(info)
+    if run.object.id().is_none() {
+        let mut status = run.status.clone();
+        Evidence::confirmed(&run.object, &found.id).restore(&run.object, &mut status, Timestamp::now());
+        return adoption::adopt_key(run, connection, &found, status).await;
+    }
+    match adoption::question(run, connection, &found).await? {
+        Some(question) if found.is_known => Err(question),
+        Some(_) => Ok(false),
+        None => {
+            run.is_verified = true;
+            Ok(true)
+        }
+    }
 }
 
 /// The key that has the credentials of a new object, or those of one of its earlier names.
 pub(super) async fn adopt(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Option<KeyInfo>, Failure> {
-    let candidates = candidates(run, connection).await?;
-    for credentials in candidates.iter() {
-        if let Some(info) = existing(run, connection, credentials).await? {
-            return accept(run, info).map(Some);
+    for credentials in candidates(run, connection).await? {
+        if let Some(info) = existing(run, connection, &credentials).await?
+            && accept(run, connection, &info).await?
+        {
+            return Ok(Some(info));
         }
     }
     Ok(None)
@@ -224,94 +296,101 @@ pub(super) fn check_predecessor(key: &GarageKey) -> Result<(), Failure> {
     })
 }
 
-/// Adopts the key that has the object's current credentials, or creates it.
-pub(super) async fn adopt_or_create(
-    run: &mut KeyRun<'_>,
-    connection: &Connection,
-) -> Result<KeyInfo, Failure> {
+/// Creates the key of the object's current credentials, unless Garage has it.
+pub(super) async fn create(run: &mut KeyRun<'_>, connection: &Connection) -> Result<KeyInfo, Failure> {
+    if let Some(credentials) = imported(run, connection).await? {
+        return import_key(run, connection, &credentials).await;
+    }
+    let rpc_secret = rpc_secret(run.shared, connection).await?;
+    let salt = ledger::salt(&mut run.session, connection).await?;
     // The second round follows a new nonce.
     for _ in 0..2 {
-        let credentials = candidates(run, connection).await?.current;
-        let mut found = existing(run, connection, &credentials).await?;
-        if found.is_none() {
-            found = create(run, connection, &credentials).await?;
-        }
-        if let Some(info) = found {
-            return accept(run, info);
+        let credentials = Derivation { key: &run.object, rpc_secret }.current(salt.as_ref());
+        // A renamed object may have kept the credentials of this name.
+        if !is_taken(run, connection, &credentials.id).await? {
+            let known = run.session.unlikely_key(connection, &credentials.id).await?;
+            match obtain(run, connection, &credentials, known).await? {
+                Outcome::Key(info) => return Ok(*info),
+                Outcome::Declined => {}
+                // No member has the key, unless one is stale (B7).
+                Outcome::Deleted => run.session.confirm_missing(connection, "key", &credentials.id)?,
+            }
         }
         run.patch_metadata(json!({"annotations": {REPLACEMENT_NONCE: uuid(rand::random())}})).await?;
     }
     Err(Failure::waiting("Garage refused two derived access key IDs"))
 }
 
-/// Creates a key; `None` if its derived ID can no longer be used.
-async fn create(
+async fn import_key(
     run: &mut KeyRun<'_>,
     connection: &Connection,
     credentials: &Credentials,
-) -> Result<Option<KeyInfo>, Failure> {
-    let (is_import, id) = (run.object.spec.import_key.is_some(), &credentials.id);
-    let rejected =
-        |message: String| Failure { reason: AccessReason::ImportKeyRejected, ..Failure::new(message) };
-    let verified = |info: KeyInfo| {
-        if info.secret_access_key.as_ref() == Some(&credentials.secret) {
-            return Ok(Some(info));
-        }
-        Err(rejected(format!(
-            "Garage has key {id} with another secret; create this GarageKey again with the right credentials"
-        )))
-    };
-    let (is_free, owner) = run.shared.decide(|directory| {
-        (
-            may_adopt(&run.object, id, directory),
-            run.object.check_owner(directory.owner(&run.object.cluster(), id)),
-        )
-    });
-    match owner {
-        // A renamed object kept the credentials of this name.
-        Err(_) if !is_import => return Ok(None),
-        Ok(()) if !is_import && !is_free => return Ok(None),
-        owner => owner?,
+) -> Result<KeyInfo, Failure> {
+    let id = &credentials.id;
+    run.shared.decide(|directory| run.object.check_owner(directory.owner(&run.object.cluster(), id)))?;
+    // An empty member would accept the import of an ID that the others have with another secret. A derived ID has only one.
+    let known = run.session.key(connection, id).await?;
+    if known.is_some() && is_taken(run, connection, id).await? {
+        return Err(Failure::new(format!("key {id} belonged to another GarageKey; use other credentials")));
     }
-    if is_foreign(run, connection, id).await? {
-        return Ok(None);
+    if known.is_none() && run.object.annotations().get(RESOLVED_IMPORT) != Some(id) {
+        run.patch_metadata(json!({"annotations": {RESOLVED_IMPORT: id}})).await?;
     }
-    if is_import {
-        // An empty member would accept the import of an ID that the others have with another secret. A derived ID has only one.
-        match run.session.key(connection, id).await? {
-            Some(info) if is_free => return verified(info),
-            Some(_) => {
-                return Err(Failure::new(format!(
-                    "key {id} belonged to another GarageKey; use other credentials"
-                )));
-            }
-            None => {}
-        }
-        if run.object.annotations().get(RESOLVED_IMPORT) != Some(id) {
-            run.patch_metadata(json!({"annotations": {RESOLVED_IMPORT: id}})).await?;
-        }
-    }
-    let import =
-        Call::ImportKey { credentials: credentials.clone(), name: run.object.display_name().to_owned() };
-    match run.session.change(connection, &import).await {
-        Ok(_) => run.event(false, "Created", &format!("Created key {id}")).await,
-        Err(refused) if refused.kind == Some(StatusKind::KeyAlreadyExists) => {}
-        Err(refused) if refused.kind == Some(StatusKind::InvalidRequest) => {
-            return Err(rejected(
-                "Garage rejects the format of the credentials; before 2.3.0 it takes only an ID of GK with 24 hexadecimal characters, and a secret of 64"
-                    .to_owned(),
-            ));
-        }
-        Err(refused) => return Err(refused.into()),
-    }
-    match run.session.key(connection, id).await? {
-        Some(info) => verified(info),
-        None if is_import => Err(rejected(format!(
+    match obtain(run, connection, credentials, known).await? {
+        Outcome::Key(info) => Ok(*info),
+        Outcome::Declined | Outcome::Deleted => Err(rejected(format!(
             "key {id} was deleted in Garage, which never reuses an ID; create this GarageKey again with other credentials"
         ))),
-        // Garage knows the ID but no member has the key, so it was deleted, unless a member is stale (B7).
-        None => run.session.confirm_missing(connection, "key", id).map(|()| None),
     }
+}
+
+fn rejected(message: String) -> Failure {
+    Failure { reason: AccessReason::ImportKeyRejected, ..Failure::new(message) }
+}
+
+enum Outcome {
+    Key(Box<KeyInfo>),
+    /// Garage has the key, but it is not for this object.
+    Declined,
+    /// Garage knows the ID, but has no such key.
+    Deleted,
+}
+
+/// Gives these credentials to Garage, unless their key is `known` to exist.
+async fn obtain(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    credentials: &Credentials,
+    known: Option<KeyInfo>,
+) -> Result<Outcome, Failure> {
+    let (id, mut is_created) = (&credentials.id, false);
+    if known.is_none() {
+        let call =
+            Call::ImportKey { credentials: credentials.clone(), name: run.object.display_name().to_owned() };
+        match run.session.change(connection, &call).await {
+            Ok(_) => is_created = true,
+            Err(refused) if refused.kind == Some(StatusKind::KeyAlreadyExists) => {}
+            Err(refused) if refused.kind == Some(StatusKind::InvalidRequest) => {
+                return Err(rejected(
+                    "Garage rejects the format of the credentials; before 2.3.0 it takes only an ID of GK with 24 hexadecimal characters, and a secret of 64"
+                        .to_owned(),
+                ));
+            }
+            Err(refused) => return Err(refused.into()),
+        }
+    }
+    if is_created {
+        run.is_verified = true;
+        run.event(false, "Created", &format!("Created key {id}")).await;
+    }
+    let Some(info) = run.session.key(connection, id).await? else { return Ok(Outcome::Deleted) };
+    if info.secret_access_key.as_ref() != Some(&credentials.secret) {
+        return Err(rejected(format!(
+            "Garage has key {id} with another secret; create this GarageKey again with the right credentials"
+        )));
+    }
+    let is_own = is_created || accept(run, connection, &info).await?;
+    Ok(if is_own { Outcome::Key(info.into()) } else { Outcome::Declined })
 }
 
 fn uuid(mut bytes: [u8; 16]) -> String {

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::connect::{parse, remote};
 use super::session::Session;
 use super::{Kind, Shared, lock};
-use crate::buckets::pace::Priority;
+use crate::buckets::pace::{Need, Priority};
 use crate::buckets::{Failure, set_condition};
 
 const READY: Duration = Duration::from_secs(60);
@@ -30,7 +30,8 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
     if !is_handle && !lock(&shared.gates).contains_key(name) {
         return Ok(None);
     }
-    let mut session = Session::enter(shared, name, (Kind::Handle, name), |_| Priority::Edit).await;
+    let mut session =
+        Session::enter(shared, name, (Kind::Handle, name), |_| Need::alone(Priority::Edit)).await;
     // The spec contains the addresses that generated Secrets show.
     if session.follow((cluster.metadata.uid.clone(), cluster.metadata.generation)) {
         shared.decide(|catalog| {
@@ -45,6 +46,7 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
                 .filter(|(_, one)| one.cluster() == *name)
                 .for_each(|(one, _)| shared.enqueue(Kind::Key, one));
         });
+        shared.enqueue(Kind::Unowned, name);
     }
     if !is_handle {
         return Ok(None);

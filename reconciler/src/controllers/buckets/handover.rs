@@ -7,8 +7,9 @@ use jiff::Timestamp;
 
 use super::connect::Connection;
 use super::object::KeyRun;
-use super::{Shared, credentials, loss, secret};
+use super::{Shared, adoption, credentials, loss, secret};
 use crate::buckets::Failure;
+use crate::buckets::adoption::Basis;
 use crate::buckets::handover::{self, Heir, Predecessor};
 use crate::buckets::record::Record;
 
@@ -87,18 +88,12 @@ pub(super) async fn take_up(run: &mut KeyRun<'_>, connection: &Connection) -> Re
             "B5: this object asks for the key that GarageKey {name} {state}; use other credentials, or, to move the key here, {step}"
         )));
     }
-    run.is_verified = true;
     if is_gone {
-        run.status = handover::take_up_key(&run.object, &previous, Timestamp::now());
-        run.store().await?;
-        run.event(
-            false,
-            "TookOver",
-            &format!("Took over key {} from GarageKey {name}, with the same credentials", info.access_key_id),
-        )
-        .await;
-        return Ok(());
+        let status = handover::take_up_key(&run.object, &previous, Timestamp::now());
+        let found = credentials::found(run, &info, Basis::Record(name)).await?;
+        return adoption::adopt_key(run, connection, &found, status).await.map(drop);
     }
+    run.is_verified = true;
     if handover::is_reverted(&run.object, &previous) {
         return Err(Failure::handover(format!(
             "GarageKey {name} was renamed from this name, so this object takes its key back when that one is deleted. For a separate \

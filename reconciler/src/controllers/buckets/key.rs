@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT};
-use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, ToKind, check_key};
+use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, Problem, ToKind, check_key};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -12,13 +12,14 @@ use kube::ResourceExt as _;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, KeyRun, Managed, Run};
-use super::{credentials, deletion, handover, loss, recovery, rotation, secret};
+use super::{adoption, credentials, deletion, handover, ledger, loss, recovery, rotation, secret};
+use crate::buckets::adoption::check_deletion;
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Evidence, Subject, Unstored};
 use crate::buckets::handover::{Heir, check_renamed};
-use crate::buckets::pace::{self, Priority};
+use crate::buckets::pace::{self, Need};
 use crate::buckets::rotation::{is_due, is_preparing};
-use crate::buckets::{Failure, Listing, key, record};
+use crate::buckets::{Failure, Listing, ignored, key, record};
 use crate::garage::buckets::{Call, KeyInfo};
 
 impl Managed for GarageKey {
@@ -37,7 +38,7 @@ impl Managed for GarageKey {
         }
     }
 
-    fn priority(&self, directory: &Directory) -> Priority {
+    fn need(&self, directory: &Directory) -> Need {
         pace::of_key(self, directory)
     }
 
@@ -74,7 +75,10 @@ impl Managed for GarageKey {
         run.is_found = true;
         // What fails from here on is reported after the revocations.
         let mut postponed = shared.decide(|directory| check_renamed(&run.object, directory)).err();
-        if run.object.id() == Some(&info.access_key_id) && is_due(&run.object) && run.is_adopted() {
+        if run.object.id() == Some(&info.access_key_id)
+            && is_due(&run.object, Timestamp::now())
+            && run.is_adopted()
+        {
             let generation = run.object.metadata.generation;
             match rotation::begin(run, &connection, &info).await {
                 Ok(new) => info = new,
@@ -115,16 +119,12 @@ impl Managed for GarageKey {
         if is_complete {
             run.manage(plan.after);
         }
-        let denied = plan.denied.as_ref().map(|problem| {
-            Condition::no(PermissionsReason::BucketScopeDenied, problem.to_string()).written()
-        });
-        run.announce(ConditionType::PermissionsConfigured, denied, true).await;
         let info = run
             .session
             .key(&connection, &info.access_key_id)
             .await?
             .ok_or_else(|| Failure::waiting("the key was just deleted"))?;
-        key::observe(&mut run.status, &info);
+        observe(run, &connection, &info, plan.denied.as_ref()).await;
 
         if is_prepared || !is_preparing(&run.status) {
             secret::publish(run, &connection, &info).await?;
@@ -139,15 +139,14 @@ impl Managed for GarageKey {
             return Err(failure);
         }
         // A rotation waits for the previous one, and for the adoption of the object.
-        if !is_complete || is_due(&run.object) {
+        if !is_complete || is_due(&run.object, Timestamp::now()) {
             run.again_within(Duration::ZERO);
             return Ok(());
         }
-        let left = run.status.expires_at.map(|time| time.as_second() - Timestamp::now().as_second());
-        let phase = if left.is_some_and(|left| left <= 0) { "Expired" } else { "Ready" };
-        run.ready(phase, AccessReason::KeyReady, "Key is ready");
-        if let Some(left) = left.filter(|left| *left > 0) {
-            run.again_within(Duration::from_secs(left.unsigned_abs()));
+        run.status.observed_generation = run.object.metadata.generation;
+        if !report_expiry(run, &info).await {
+            let until = info.expiration.map(|end| format!(", and expires at {end}")).unwrap_or_default();
+            run.ready("Ready", AccessReason::KeyReady, &format!("Key is ready{until}"));
         }
         Ok(())
     }
@@ -169,6 +168,7 @@ impl Managed for GarageKey {
             if let Some(left) = run.grace() {
                 return Ok(Some(left));
             }
+            check_unshared(run).await?;
             if let Some(left) = run.sighting().reprieve() {
                 deletion::suspend(&mut run.session, &run.object).await?;
                 run.deleting("The key no longer works. It was deleted while the operator was down, so it is kept for 3 minutes for an object that takes over");
@@ -181,6 +181,8 @@ impl Managed for GarageKey {
                 run.store().await?;
             }
             heir = deletion::finish(&mut run.session, &run.object).await?;
+            let id = run.object.id().unwrap_or_default().to_owned();
+            adoption::spend_confirmation(run, &id).await;
         }
         match heir {
             Some(heir) => handover::leave(run, &heir).await?,
@@ -192,6 +194,49 @@ impl Managed for GarageKey {
         }
         Ok(None)
     }
+}
+
+/// Puts what Garage reports into the status, with the conditions that do not affect `Ready`.
+async fn observe(run: &mut KeyRun<'_>, connection: &Connection, info: &KeyInfo, denied: Option<&Problem>) {
+    let (returned, ignored) = run.shared.decide(|directory| {
+        (
+            key::follow_revocations(&run.object, &mut run.status, info, directory),
+            ignored::of_key(&run.object, &connection.addresses, directory, Timestamp::now()),
+        )
+    });
+    key::observe(&mut run.status, info);
+    let denied = denied
+        .map(|problem| Condition::no(PermissionsReason::BucketScopeDenied, problem.to_string()).written());
+    run.announce(ConditionType::PermissionsConfigured, denied.or(returned), true).await;
+    run.announce(ConditionType::RequestIgnored, ignored, true).await;
+}
+
+/// Reports a key that Garage refuses, and returns whether it does (B18).
+async fn report_expiry(run: &mut KeyRun<'_>, info: &KeyInfo) -> bool {
+    let now = Timestamp::now();
+    let Some(message) = key::expired(&run.object, info, now) else {
+        if let Some(end) = info.expiration {
+            run.again_within(end.timestamp().duration_since(now).unsigned_abs());
+        }
+        return false;
+    };
+    run.status.phase = Some("Expired".to_owned());
+    run.announce(
+        ConditionType::Ready,
+        Some(Condition::no(AccessReason::KeyExpired, message).written()),
+        true,
+    )
+    .await;
+    true
+}
+
+/// Fails if the ledger says that another GarageCluster may use the key (B23). A ledger that cannot be read delays no revocation (B16).
+async fn check_unshared(run: &mut KeyRun<'_>) -> Result<(), Failure> {
+    let connection = run.session.connect().await?;
+    let Ok((_, ledger)) = Box::pin(ledger::recent(&mut run.session, &connection)).await else {
+        return Ok(());
+    };
+    run.shared.decide(|directory| check_deletion(&run.object, &ledger, directory))
 }
 
 /// The buckets whose GarageBucket is not back yet after a restore. Nothing is revoked on them (B19).
@@ -234,15 +279,26 @@ async fn clean_up_unrecorded(run: &mut KeyRun<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     let connection = run.session.connect().await?;
-    let credentials = match credentials::candidates(run, &connection).await {
-        Ok(candidates) => candidates.current,
+    // Read first, so that the errors below are those of the credentials.
+    run.session.ledger(&connection).await?;
+    let own = match credentials::own(run, &connection).await {
+        Ok(own) => own,
         Err(failure) if failure.is_api_error => return Err(failure),
         // Without credentials, nothing was created.
         Err(_) => return Ok(()),
     };
-    let Some(info) = credentials::existing(run, &connection, &credentials).await? else {
-        return recovery::report_left_key(run, &connection).await;
-    };
+    let mut created = None;
+    for credentials in &own {
+        if let Some(info) = credentials::existing(run, &connection, credentials).await?
+            && adoption::question(run, &connection, &credentials::matching(&run.object, &info))
+                .await?
+                .is_none()
+        {
+            created = Some(info);
+            break;
+        }
+    }
+    let Some(info) = created else { return recovery::report_left_key(run, &connection).await };
     let id = &info.access_key_id;
     let is_own = run.shared.decide(|directory| {
         directory.record::<GarageKey>(&run.object.cluster(), id).is_none()
@@ -271,7 +327,7 @@ async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result
         }
         credentials::check_predecessor(&run.object)?;
         loss::check_new(run, connection).await?;
-        return credentials::adopt_or_create(run, connection).await.map(Some);
+        return credentials::create(run, connection).await.map(Some);
     };
     run.shared.decide(|directory| run.object.check_owner(directory.owner(&run.object.cluster(), &id)))?;
     if let Some(info) = run.session.key(connection, &id).await? {
@@ -285,7 +341,7 @@ async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result
         info
     } else {
         loss::check_missing(run, connection, &id).await?;
-        let info = credentials::adopt_or_create(run, connection).await?;
+        let info = credentials::create(run, connection).await?;
         run.repaired(format!("replace key {id}, which Garage no longer has, with {}", info.access_key_id));
         info
     };
@@ -311,7 +367,9 @@ async fn differs(
     }
     key::observe(&mut run.status, info);
     run.report(&differences).await;
-    run.ready_as_found(AccessReason::KeyReady);
+    if !report_expiry(run, info).await {
+        run.ready_as_found(AccessReason::KeyReady);
+    }
     Ok(true)
 }
 

@@ -66,14 +66,16 @@ fn is_namespace_gone(status: &kube::core::Status) -> bool {
 }
 
 impl Shared {
+    pub(super) async fn namespace(&self, name: &str) -> Result<Option<ObjectMeta>, Failure> {
+        let api = Api::<Namespace>::all(self.context.client.clone());
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        let found = read(&format!("read namespace {name}"), api.list_metadata(&named)).await?;
+        Ok(found.into_iter().next().map(|namespace| namespace.metadata))
+    }
+
     /// Whether a namespace is being deleted, or is gone.
     pub(super) async fn is_terminating(&self, namespace: &str) -> Result<bool, Failure> {
-        let (api, named) = (
-            Api::<Namespace>::all(self.context.client.clone()),
-            ListParams::default().fields(&format!("metadata.name={namespace}")),
-        );
-        let found = read(&format!("read namespace {namespace}"), api.list_metadata(&named)).await?;
-        Ok(found.iter().all(|namespace| namespace.metadata.deletion_timestamp.is_some()))
+        Ok(self.namespace(namespace).await?.is_none_or(|namespace| namespace.deletion_timestamp.is_some()))
     }
 
     pub(super) fn may_write(&self) -> Result<(), Failure> {
@@ -103,6 +105,23 @@ impl Shared {
             return Ok(None);
         }
         read(&format!("read Secret {name}"), self.secrets(&name.namespace).get_opt(&name.name)).await
+    }
+
+    /// Replaces a Secret that cannot be updated. The old one stays if the API server would refuse the new one (B26).
+    pub(super) async fn recreate_secret(&self, old: &ObjectMeta, mut new: Secret) -> Result<(), Failure> {
+        (new.metadata.uid, new.metadata.resource_version, new.metadata.managed_fields) = (None, None, None);
+        let name = Name::of(&new);
+        let api = self.secrets(&name.namespace);
+        let trial = async {
+            match api.create(&PostParams { dry_run: true, ..post() }, &new).await {
+                // The name is checked last, after validation and admission.
+                Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(()),
+                result => result.map(drop),
+            }
+        };
+        self.write(&format!("replace Secret {name}, which stays as it is"), trial).await?;
+        self.delete_secret(old).await?;
+        self.write(&format!("write Secret {name}"), api.create(&post(), &new)).await.map(drop)
     }
 
     /// Deletes this version of a Secret, and not a later one of the same name.

@@ -7,9 +7,11 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey};
 use tokio::time::Instant;
 
 use super::connect::Connection;
+use super::gate::Hold;
 use super::memory::LEDGER;
 use super::session::{CONNECTED, Session, is_denied, read_ledger};
-use crate::buckets::evidence::{Evidence, Ledger, Subject, Unstored};
+use crate::buckets::Failure;
+use crate::buckets::evidence::{Evidence, Ledger, Subject, Unstored, salt_entry};
 use crate::garage::{Client, Error};
 
 /// For how long no call is made after one has failed.
@@ -18,14 +20,14 @@ pub(super) const RETRY: Duration = CONNECTED;
 const TIDIED: usize = 10;
 
 /// The ledger and its age. An outdated one costs a duplicate at most, so it is read once for each round of drift checks.
-async fn recent(
+pub(super) async fn recent(
     session: &mut Session<'_>,
     connection: &Connection,
 ) -> Result<(Duration, Arc<Ledger>), Unstored> {
     let shared = session.shared;
     if session.memory.ledger.as_ref().is_none_or(|(at, _)| at.elapsed() > shared.period()) {
         let (at, target) = (Instant::now(), session.memory.generation.clone());
-        let ledger = call(session, read_ledger(shared, connection)).await;
+        let ledger = call(session, Hold::ALL_ROUTINE, read_ledger(shared, connection)).await;
         let ledger = ledger.map_err(|error| Unstored::Unread(Some(error)))?;
         if session.memory.generation == target
             && session.memory.ledger.as_ref().is_none_or(|(known, _)| *known < at)
@@ -41,12 +43,13 @@ async fn recent(
 /// Makes a call, unless one has just failed.
 async fn call<T>(
     session: &mut Session<'_>,
+    hold: Hold,
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
     if let Some((_, error)) = session.memory.ledger_error.filter(|(at, _)| at.elapsed() < RETRY) {
         return Err(error);
     }
-    let result = session.in_background(Box::pin(request)).await;
+    let result = session.in_background(hold, Box::pin(request)).await;
     if let Err(error) = result {
         session.memory.ledger_error = Some((Instant::now(), error));
         if !error.certainly_not_executed() {
@@ -86,19 +89,67 @@ async fn remove(
                 result => result,
             }
         };
-        call(session, request).await.map_err(unwritten)?;
+        call(session, Hold::Routine(1), request).await.map_err(unwritten)?;
         edit(session, |ledger| ledger.remove(subject, ids.iter(), &token));
     }
     Ok(())
 }
 
-/// Makes this the only entry for its bucket or key.
-pub(super) async fn keep(session: &mut Session<'_>, wanted: &Evidence) -> Result<(), Unstored> {
+/// The salt of new keys, which is stored before its first use (B9); `None` if the admin token may not store one.
+pub(super) async fn salt(
+    session: &mut Session<'_>,
+    connection: &Connection,
+) -> Result<Option<String>, Failure> {
+    let Some(ledger) = session.ledger(connection).await? else { return Ok(None) };
+    if ledger.salt.is_some() {
+        return Ok(ledger.salt.clone());
+    }
+    connection.check_quorum()?;
+    session.shared.may_write()?;
+    let client = connection.clients.first().ok_or_else(|| Failure::cluster("no member is running"))?;
+    let (cluster, salt) = (session.cluster.clone(), hex::encode(rand::random::<[u8; 16]>()));
+    session.shared.metrics.called("CreateAdminToken");
+    match Box::pin(client.add_to_ledger(&salt_entry(&cluster, salt.clone()))).await {
+        Ok(stored) => edit(session, |ledger| ledger.insert(&cluster, stored)),
+        Err(error) if is_denied(error) => return Ok(None),
+        Err(error) => {
+            // It may have been stored.
+            session.memory.reset();
+            return Err(Failure::cluster(format!("could not store the salt for new keys (Garage: {error})")));
+        }
+    }
+    Ok(Some(salt))
+}
+
+/// Removes the evidence that other GarageClusters have for a key. One that still uses the key writes it again.
+pub(super) async fn remove_elsewhere(session: &mut Session<'_>, id: &str) -> Result<(), Unstored> {
+    let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
+    let tokens =
+        recent(session, &connection).await?.1.elsewhere(id).iter().map(|other| other.token.clone()).collect();
+    remove(session, &connection, (Subject::Key, &[id.to_owned()]), tokens).await
+}
+
+/// Makes this the only entry for its bucket or key. `has_written` says that the object has stored it before.
+pub(super) async fn keep(
+    session: &mut Session<'_>,
+    wanted: &Evidence,
+    has_written: bool,
+) -> Result<(), Unstored> {
     session.memory.obsolete.remove(&(wanted.subject, wanted.id.clone()));
     let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
+    let mut wanted = wanted.clone();
+    let retired = recent(session, &connection).await?.1.retired(&wanted);
+    for id in retired {
+        let is_deleted = session.memory.obsolete.contains(&(Subject::Key, id.clone()));
+        if !is_deleted
+            && session.exists(&connection, Subject::Key, &id).await.map_err(|_| Unstored::Unread(None))?
+        {
+            wanted.keep_previous(id);
+        }
+    }
     let (age, upkeep) = {
         let (age, ledger) = recent(session, &connection).await?;
-        (age, ledger.upkeep(wanted)?)
+        (age, ledger.upkeep(&wanted, has_written)?)
     };
     if upkeep.adds {
         // An entry in a Garage that was emptied since the last answer would make the loss look like a deletion (B21).
@@ -115,7 +166,7 @@ pub(super) async fn keep(session: &mut Session<'_>, wanted: &Evidence) -> Result
             shared.metrics.called("CreateAdminToken");
             client.add_to_ledger(&wanted.entry(&cluster)).await
         };
-        let stored = call(session, request).await.map_err(unwritten)?;
+        let stored = call(session, Hold::Routine(1), request).await.map_err(unwritten)?;
         if session.memory.generation == target {
             edit(session, |ledger| ledger.insert(&cluster, stored));
         }

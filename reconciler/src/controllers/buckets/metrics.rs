@@ -1,6 +1,6 @@
 //! Metrics of the bucket and key controllers.
 
-use holdfast_crds::buckets::Catalog;
+use holdfast_crds::buckets::{Catalog, Name};
 use holdfast_crds::conditions::ConditionType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -11,10 +11,19 @@ use super::Kind;
 use super::usage::Readings;
 use crate::buckets::condition;
 use crate::buckets::loss::State;
+use crate::buckets::unowned::Unowned;
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 const PHASES: [&str; 6] = ["Pending", "Creating", "Ready", "Expired", "Deleting", "Failed"];
+
+fn unowned_labels(cluster: &Name, is_retained: bool) -> [(&'static str, String); 3] {
+    [
+        ("namespace", cluster.namespace.clone()),
+        ("cluster", cluster.name.clone()),
+        ("retained", is_retained.to_string()),
+    ]
+}
 
 /// The metrics. Cloning shares them.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +31,7 @@ pub struct Metrics {
     objects: Family<Labels<2>, Gauge>,
     unadopted: Family<Labels<1>, Gauge>,
     vanished: Family<Labels<1>, Gauge>,
+    unowned: Family<[(&'static str, String); 3], Gauge>,
     reconciles: Family<Labels<2>, Counter>,
     drift: Family<Labels<1>, Counter>,
     calls: Family<Labels<1>, Counter>,
@@ -46,6 +56,11 @@ impl Metrics {
             "buckets_vanished",
             "Objects that wait because Garage has lost buckets or keys, by kind",
             all.vanished.clone(),
+        );
+        registry.register(
+            "buckets_unowned_keys",
+            "Keys that still work although no GarageKey manages them",
+            all.unowned.clone(),
         );
         registry.register(
             "buckets_reconciles",
@@ -99,6 +114,26 @@ impl Metrics {
                 adopted.filter(|one| one.status == "False").count(),
             );
         }
+    }
+
+    /// Sets the series of a cluster, or removes them.
+    pub(super) fn unowned(&self, cluster: &Name, keys: Option<&[Unowned]>) {
+        for is_retained in [false, true] {
+            let labels = unowned_labels(cluster, is_retained);
+            if let Some(keys) = keys {
+                let count = keys.iter().filter(|key| key.is_retained == is_retained).count();
+                self.unowned.get_or_create(&labels).set(i64::try_from(count).unwrap_or(i64::MAX));
+            } else {
+                self.unowned.remove(&labels);
+            }
+        }
+    }
+
+    pub(super) fn has_unowned(&self, cluster: &Name) -> bool {
+        let has = |is_retained| {
+            self.unowned.get(&unowned_labels(cluster, is_retained)).is_some_and(|keys| keys.get() > 0)
+        };
+        has(false) || has(true)
     }
 
     pub(super) fn reconciled(&self, kind: Kind, is_ok: bool) {

@@ -3,6 +3,7 @@
 //! They share one directory of those objects (`watch.rs`), and take turns at each cluster (`gate.rs`), so two objects never
 //! claim the same bucket at once. The decisions are in `crate::buckets`.
 
+mod adoption;
 mod bucket;
 mod connect;
 mod credentials;
@@ -27,6 +28,7 @@ mod rotation;
 mod secret;
 mod session;
 mod triggers;
+mod unowned;
 mod usage;
 mod watch;
 
@@ -74,17 +76,19 @@ enum Kind {
     Handle,
     /// The record of a key.
     Record,
+    /// The keys of a GarageCluster that have no object.
+    Unowned,
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [Self::Bucket, Self::Key, Self::Grant, Self::Handle, Self::Record];
+    const ALL: [Self; 6] = [Self::Bucket, Self::Key, Self::Grant, Self::Handle, Self::Record, Self::Unowned];
 
     const fn name(self) -> &'static str {
         match self {
             Self::Bucket => "GarageBucket",
             Self::Key => "GarageKey",
             Self::Grant => "GarageReferenceGrant",
-            Self::Handle => "GarageCluster",
+            Self::Handle | Self::Unowned => "GarageCluster",
             Self::Record => "Secret",
         }
     }
@@ -94,7 +98,7 @@ impl Kind {
             Self::Bucket => ApiResource::erase::<GarageBucket>(&()),
             Self::Key => ApiResource::erase::<GarageKey>(&()),
             Self::Grant => ApiResource::erase::<GarageReferenceGrant>(&()),
-            Self::Handle => ApiResource::erase::<GarageCluster>(&()),
+            Self::Handle | Self::Unowned => ApiResource::erase::<GarageCluster>(&()),
             Self::Record => ApiResource::erase::<Secret>(&()),
         }
     }
@@ -119,7 +123,7 @@ struct Shared {
     versions: Mutex<HashMap<Name, u64>>,
     /// Signals a change of who may refer to what.
     access: Notify,
-    queues: [Queue; 5],
+    queues: [Queue; 6],
     gates: Mutex<HashMap<Name, Arc<Gate>>>,
     /// Tells an object that waits for its turn that its priority may have changed.
     waiting: Mutex<HashMap<(Kind, Name), Arc<Notify>>>,
@@ -213,6 +217,7 @@ fn reconcile(kind: Kind, name: Name, shared: Arc<Shared>) -> BoxFuture<'static, 
             Kind::Grant => Box::pin(grant::reconcile(&shared, &name)).await,
             Kind::Handle => Box::pin(handle::reconcile(&shared, &name)).await,
             Kind::Record => revocation::reconcile(&shared, &name).await,
+            Kind::Unowned => Some(unowned::reconcile(&shared, &name).await),
         };
         Ok(next.map_or_else(Requeue::await_change, Requeue::requeue))
     })

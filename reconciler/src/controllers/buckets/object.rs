@@ -20,7 +20,7 @@ use super::{Shared, ledger, lock};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Subject, Unstored};
 use crate::buckets::handover::Sighting;
-use crate::buckets::pace::{self, Priority};
+use crate::buckets::pace::{self, Need, Priority};
 use crate::buckets::record::{Record, Recorded};
 use crate::buckets::{
     Change, Failure, condition, handover, is_adopted, is_for_cosi, is_inherited, set_condition,
@@ -48,7 +48,7 @@ pub(super) trait Managed: Cataloged + Recorded {
     const FINALIZER: &'static str;
     fn stored_status(&self) -> Option<&Self::Status>;
     fn common(status: &mut Self::Status) -> Common<'_>;
-    fn priority(&self, directory: &Directory) -> Priority;
+    fn need(&self, directory: &Directory) -> Need;
     fn is_retained(&self) -> bool;
     /// Whether it has a record while it exists.
     fn needs_record(&self) -> bool;
@@ -86,10 +86,10 @@ pub(super) type KeyRun<'a> = Run<'a, GarageKey>;
 /// Returns when the object is due again.
 pub(super) async fn reconcile<K: Managed>(shared: &Shared, name: &Name) -> Option<Duration> {
     let cluster = shared.decide(|directory| directory.find::<K>(name).map(Referrer::cluster_name))?;
-    let priority = |directory: &Directory| {
-        directory.find::<K>(name).map_or(Priority::Routine, |object| object.priority(directory))
+    let need = |directory: &Directory| {
+        directory.find::<K>(name).map_or(Need::alone(Priority::Routine), |object| object.need(directory))
     };
-    let session = Session::enter(shared, &cluster, (K::QUEUE, name), priority).await;
+    let session = Session::enter(shared, &cluster, (K::QUEUE, name), need).await;
     let mut due = Duration::MAX;
     // Boxed after the wait, so that a waiting reconcile needs little memory.
     let result = Box::pin(reconcile_live::<K>(name, &cluster, session, &mut due)).await;
@@ -104,7 +104,7 @@ pub(super) async fn reconcile<K: Managed>(shared: &Shared, name: &Name) -> Optio
     let Err(failure) = result else { return Some(due).filter(|due| *due != Duration::MAX) };
     tracing::debug!(kind = K::QUEUE.name(), object = %name, failure.message, "not ready");
     let retry = match failure.reason {
-        AccessReason::ClusterNotReady if shared.decide(priority) > Priority::Routine => CLUSTER_RETRY,
+        AccessReason::ClusterNotReady if shared.decide(need).priority > Priority::Routine => CLUSTER_RETRY,
         AccessReason::ClusterNotReady | AccessReason::LossUnconfirmed => {
             CLUSTER_RETRY.max(shared.period() / CLUSTER_RETRIES)
         }
@@ -140,6 +140,11 @@ async fn reconcile_live<K: Managed>(
     }
     if run.object.cluster_name() != *cluster {
         return Err(Failure::waiting("the object has just changed"));
+    }
+    if !run.session.covers(&shared.decide(|directory| run.object.need(directory))) {
+        // The watch may not have shown this object yet.
+        *due = Duration::from_millis(100);
+        return Ok(());
     }
     let is_changed = {
         let mut attempts = lock(&shared.attempts);
@@ -227,11 +232,12 @@ impl<K: Managed> Run<'_, K> {
         }
         let result = match K::evidence(self) {
             Ok(wanted) if self.object.garage_id() != Some(&wanted.id) => return,
-            Ok(wanted) => {
+            Ok(mut wanted) => {
+                wanted.tenancy = self.shared.decide(|directory| directory.identities.tenancy(&self.object));
                 let stored = evidence::stored(&wanted);
                 let known = condition(self.object.conditions(), ConditionType::Recoverable);
                 let was_stored = known.is_some_and(|known| known.message == stored.message);
-                match ledger::keep(&mut self.session, &wanted).await {
+                match ledger::keep(&mut self.session, &wanted, was_stored).await {
                     Err(Unstored::Unread(_)) if was_stored => Ok(stored),
                     result => result.map(|()| stored),
                 }

@@ -1,13 +1,13 @@
 //! Finds the bucket or key of an object whose status does not name it: by evidence (B19), or by a confirmation (B20).
 
-use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
+use holdfast_crds::buckets::{GarageBucket, GarageBucketStatus, Name};
 use jiff::Timestamp;
-use serde_json::json;
 
 use super::connect::Connection;
 use super::memory::{BUCKETS, KEYS};
 use super::object::{KeyRun, Managed, Run};
-use super::{Kind, credentials, loss};
+use super::{adoption, credentials, loss};
+use crate::buckets::adoption::{Basis, Found, former_owner};
 use crate::buckets::evidence::{self, Evidence, Subject};
 use crate::buckets::key::suspended;
 use crate::buckets::{Failure, with_alias};
@@ -16,37 +16,15 @@ use crate::garage::buckets::{BucketInfo, KeyInfo};
 /// How many keys of one name a message offers.
 const OFFERED: usize = 5;
 
-const BY_EVIDENCE: &str = "Garage's ledger names it for this object";
-const BY_CONFIRMATION: &str = "an annotation of the GarageCluster confirms that";
-
-/// Stores a status with the ID. That comes before any plan, so that the entries of other objects resolve and nothing is revoked.
-async fn adopt<K: Managed>(run: &mut Run<'_, K>, status: K::Status, why: &str) -> Result<(), Failure> {
-    let old = run.object.garage_id().map(str::to_owned);
-    run.manage(status);
-    run.store().await?;
-    let (word, id) = (Subject::of::<K>().word(), run.object.garage_id().unwrap_or_default());
-    let instead = old.as_ref().map(|old| format!(" in place of {word} {old}, which Garage does not have,"));
-    let note = format!("Adopted {word} {id}{} because {why}", instead.as_deref().unwrap_or(","));
-    run.event(old.is_some(), "Adopted", &note).await;
-    if run.shared.decide(|directory| evidence::is_confirmed(&run.object, id, directory)) {
-        let patch = json!({"metadata": {"annotations": {evidence::annotation(id): null}}});
-        if let Err(failure) = run.shared.patch(Kind::Handle, &run.object.cluster_name(), patch).await {
-            tracing::info!(failure.message, "a confirmation was used, but not removed");
-        }
-    }
-    Ok(())
-}
-
 async fn adopt_bucket(
     run: &mut Run<'_, GarageBucket>,
+    connection: &Connection,
     info: BucketInfo,
-    why: &str,
+    basis: Basis,
 ) -> Result<BucketInfo, Failure> {
-    let mut status = run.status.clone();
-    if let Some(old) = status.bucket_id.replace(info.id.clone()) {
-        run.disown(&old);
-    }
-    adopt(run, status, why).await.map(|()| info)
+    let status = GarageBucketStatus { bucket_id: Some(info.id.clone()), ..run.status.clone() };
+    let found = Found { id: info.id.clone(), created: info.created, basis, is_known: false };
+    adoption::adopt(run, connection, &found, status).await.map(|()| info)
 }
 
 /// Succeeds once the buckets or keys that only the ledger still names are missing for certain (B7).
@@ -65,13 +43,6 @@ fn write_off<K: Managed>(
     Ok(())
 }
 
-/// Succeeds if the status has no ID yet, or if an administrator has confirmed this one in its place.
-fn check_return<K: Managed>(run: &Run<'_, K>, id: &str) -> Result<(), Failure> {
-    let Some(lost) = run.object.garage_id() else { return Ok(()) };
-    run.shared
-        .decide(|directory| evidence::check_return(&run.object, lost, id, Subject::of::<K>(), directory))
-}
-
 /// The bucket that `spec.bucketId` names. The status names none, or one that is missing.
 pub(super) async fn pinned_bucket(
     run: &mut Run<'_, GarageBucket>,
@@ -79,7 +50,7 @@ pub(super) async fn pinned_bucket(
     id: &str,
 ) -> Result<BucketInfo, Failure> {
     if let Some(info) = run.session.bucket(connection, id).await? {
-        return adopt_bucket(run, info, "spec.bucketId names it").await;
+        return adopt_bucket(run, connection, info, Basis::BucketId).await;
     }
     if let Some(recorded) = run.object.id().map(str::to_owned) {
         loss::check_missing(run, connection, &recorded).await?;
@@ -99,12 +70,18 @@ pub(super) async fn bucket(
     for id in shared.decide(|directory| evidence::buckets(&run.object, &ledger, directory)) {
         match run.session.bucket(connection, &id).await? {
             Some(info) if info.global_aliases.iter().any(|alias| alias == run.object.alias()) => {
-                check_return(run, &id)?;
-                return adopt_bucket(run, info, BY_EVIDENCE).await.map(Some);
+                return adopt_bucket(run, connection, info, Basis::Evidence(Name::of(&run.object)))
+                    .await
+                    .map(Some);
             }
             Some(info) if shared.decide(|directory| evidence::is_confirmed(&run.object, &id, directory)) => {
-                return adopt_bucket(run, info, BY_CONFIRMATION).await.map(Some);
+                return adopt_bucket(run, connection, info, Basis::Confirmation).await.map(Some);
             }
+            // A new namespace has asked for another alias than the earlier one had.
+            Some(_)
+                if shared
+                    .decide(|directory| former_owner(&run.object, (&id, None), &ledger, directory))
+                    .is_some() => {}
             Some(info) => renamed = Some(info),
             None => missing.push(id),
         }
@@ -121,20 +98,22 @@ pub(super) async fn bucket(
     if let Some(id) = confirmed
         && let Some(info) = run.session.bucket(connection, &id).await?
     {
-        return adopt_bucket(run, info, BY_CONFIRMATION).await.map(Some);
+        return adopt_bucket(run, connection, info, Basis::Confirmation).await.map(Some);
     }
     write_off(run, connection, &missing).map(|()| None)
 }
 
-async fn adopt_key(run: &mut KeyRun<'_>, evidence: &Evidence, why: &str) -> Result<(), Failure> {
-    // Other objects may have had their turn during a slow call.
-    run.shared.decide(|directory| {
-        run.object.check_owner(directory.owner::<GarageKey>(&run.object.cluster(), &evidence.id))
-    })?;
+/// Returns the key if it is adopted.
+async fn adopt_key(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    (evidence, info): (Evidence, KeyInfo),
+    basis: Basis,
+) -> Result<Option<KeyInfo>, Failure> {
     let mut status = run.status.clone();
     evidence.restore(&run.object, &mut status, Timestamp::now());
-    run.is_verified = true;
-    adopt(run, status, why).await
+    let found = credentials::found(run, &info, basis).await?;
+    Ok(adoption::adopt_key(run, connection, &found, status).await?.then_some(info))
 }
 
 /// Those of these keys that Garage has, newest first, and the IDs of the others. A key whose deletion has begun is neither.
@@ -166,16 +145,9 @@ pub(super) async fn key(run: &mut KeyRun<'_>, connection: &Connection) -> Result
     let all = evidenced(run, connection).await?;
     let (mut found, missing) = look_up(run, connection, all).await?;
     match found.pop() {
-        Some((evidence, info)) if found.is_empty() => {
-            match check_return(run, &evidence.id) {
-                Err(_) if evidence::wants_new(&run.object) => return Ok(None),
-                checked => checked?,
-            }
-            let why = match &evidence.owner {
-                owner if *owner == Name::of(&run.object) => BY_EVIDENCE.to_owned(),
-                owner => format!("Garage's ledger names it for GarageKey {owner}"),
-            };
-            adopt_key(run, &evidence, &why).await.map(|()| Some(info))
+        Some(only) if found.is_empty() => {
+            let basis = Basis::Evidence(only.0.owner.clone());
+            adopt_key(run, connection, only, basis).await
         }
         Some(_) => Ok(None),
         None => write_off(run, connection, &missing).map(|()| None),
@@ -217,8 +189,8 @@ pub(super) async fn namesake(
     let (found, _) = look_up(run, connection, all).await?;
     let is_confirmed =
         |id: &str| shared.decide(|directory| evidence::is_confirmed(&run.object, id, directory));
-    if let Some((evidence, info)) = found.iter().find(|(evidence, _)| is_confirmed(&evidence.id)) {
-        return adopt_key(run, evidence, BY_CONFIRMATION).await.map(|()| Some(info.clone()));
+    if let Some(confirmed) = found.iter().find(|(evidence, _)| is_confirmed(&evidence.id)) {
+        return adopt_key(run, connection, confirmed.clone(), Basis::Confirmation).await;
     }
     let ids: Vec<&str> = found.iter().take(OFFERED).map(|(evidence, _)| evidence.id.as_str()).collect();
     ids.split_first()

@@ -10,7 +10,7 @@ use super::session::Session;
 use super::{Kind, Shared, deletion, handover, ledger, lock};
 use crate::buckets::directory::Directory;
 use crate::buckets::handover::{Heir, MOVE};
-use crate::buckets::pace::{self, Priority};
+use crate::buckets::pace::{self, Need, Priority};
 use crate::buckets::record::Record;
 use crate::buckets::{Failure, key};
 
@@ -53,7 +53,7 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
         return first.revokes_later.then_some(WAITING);
     }
     let mut session = Session::enter(shared, &first.record.object.cluster(), (Kind::Record, name), |_| {
-        Priority::Revocation
+        Need::alone(Priority::Revocation)
     })
     .await;
     let result = Box::pin(act(&mut session, &current()?)).await;

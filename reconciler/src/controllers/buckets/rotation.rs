@@ -23,8 +23,7 @@ pub(super) async fn begin(
     connection: &Connection,
     old: &KeyInfo,
 ) -> Result<KeyInfo, Failure> {
-    credentials::read_source_again(run, connection).await?;
-    let new = credentials::adopt_or_create(run, connection).await?;
+    let new = credentials::next(run, connection).await?;
     if new.access_key_id == old.access_key_id {
         // The status had lost its revision.
         run.status.revision = rotation::revision(&run.object);

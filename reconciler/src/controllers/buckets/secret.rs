@@ -40,8 +40,7 @@ pub(super) async fn wanted(
         run.is_verified = was_given(run, connection, info, &credentials.secret.0).await?;
     }
     if !is_trusted && !run.is_verified {
-        run.is_verified =
-            credentials::candidates(run, connection).await?.iter().any(|one| *one == credentials);
+        run.is_verified = credentials::candidates(run, connection).await?.contains(&credentials);
         if !run.is_verified {
             return Err(Failure::new(format!(
                 "key {} was neither derived for this GarageKey nor imported by it; restore its Secret, or create the GarageKey again",
@@ -119,13 +118,17 @@ async fn write(run: &mut KeyRun<'_>, stored: Option<Secret>, wanted: Secret) -> 
             }
         }
         Some(stored) => {
-            let mut merged = secret::merge(stored, &wanted);
+            let merged = secret::merge(stored, &wanted);
             if stored.type_ != merged.type_ {
                 // Kubernetes cannot change the type of a Secret.
-                shared.delete_secret(&stored.metadata).await?;
-                (merged.metadata.uid, merged.metadata.resource_version, merged.metadata.managed_fields) =
-                    (None, None, None);
-                shared.write(&what, api.create(&post(), &merged)).await?;
+                shared.recreate_secret(&stored.metadata, merged).await.map_err(|mut failure| {
+                    if !failure.is_waiting {
+                        failure.message.push_str(
+                            ". Set back spec.secretTemplate.type, or name the entries that this type needs",
+                        );
+                    }
+                    failure
+                })?;
             } else if merged != *stored {
                 shared.write(&what, api.replace(&name.name, &post(), &merged)).await?;
             }

@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
 
 use super::connect::{Connection, connect};
-use super::gate::{Gate, Turn};
+use super::gate::{Gate, Hold, Turn};
 use super::memory::{BUCKETS, KEYS, LEDGER, Memory};
 use super::{Kind, Shared, lock};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Ledger, Subject};
-use crate::buckets::pace::{self, Priority};
+use crate::buckets::pace::{self, Need, Priority};
 use crate::buckets::{Failure, Listing, check_namespace, import, trust};
 use crate::garage::buckets::{BucketInfo, Call, KeyInfo, Reply};
 use crate::garage::{Client, Error, StatusKind};
@@ -28,6 +28,8 @@ const UNREACHABLE: Duration = Duration::from_secs(5);
 const SLICE: Duration = Duration::from_secs(2);
 /// A series of changes makes at least this many calls.
 const SHORTEST_SERIES: usize = 10;
+const BUCKET: &str = "GetBucketInfo";
+const KEY: &str = "GetKeyInfo";
 
 pub(super) struct Session<'a> {
     pub shared: &'a Shared,
@@ -40,13 +42,14 @@ pub(super) struct Session<'a> {
     pub size: usize,
     gate: Arc<Gate>,
     turn: Option<Turn>,
-    /// Borrowed from the turn.
+    locked: Option<OwnedMutexGuard<Memory>>,
+    /// Borrowed from the gate.
     pub memory: Memory,
 }
 
 impl Drop for Session<'_> {
     fn drop(&mut self) {
-        self.leave();
+        self.unlock();
     }
 }
 
@@ -132,12 +135,12 @@ impl<'a> Session<'a> {
         shared: &'a Shared,
         cluster: &Name,
         (by, name): (Kind, &Name),
-        priority: impl Fn(&Directory) -> Priority,
+        need: impl Fn(&Directory) -> Need,
     ) -> Self {
         let (asked, changed) = (Instant::now(), Arc::new(Notify::new()));
         let gate = lock(&shared.gates).entry(cluster.clone()).or_default().clone();
         lock(&shared.waiting).insert((by, name.clone()), changed.clone());
-        let turn = gate.enter(|| shared.decide(&priority), &changed).await;
+        let turn = Turn::enter(&gate, || shared.decide(&need), &changed).await;
         lock(&shared.waiting).remove(&(by, name.clone()));
         let mut session = Self {
             shared,
@@ -146,45 +149,60 @@ impl<'a> Session<'a> {
             asked,
             size: 0,
             gate,
-            turn: None,
+            turn: Some(turn),
+            locked: None,
             memory: Memory::default(),
         };
-        session.resume(turn);
+        session.lock().await;
         session
     }
 
-    fn resume(&mut self, mut turn: Turn) {
-        self.memory = std::mem::take(&mut *turn.memory);
-        self.turn = Some(turn);
+    /// Whether this turn is enough for an object that may have changed since it began to wait.
+    pub(super) fn covers(&self, need: &Need) -> bool {
+        self.turn.as_ref().is_some_and(|turn| turn.need.covers(need))
+    }
+
+    async fn lock(&mut self) {
+        let mut locked = self.gate.memory.clone().lock_owned().await;
+        self.memory = std::mem::take(&mut *locked);
+        self.locked = Some(locked);
         self.follow_masks();
     }
 
-    fn leave(&mut self) {
-        if let Some(mut turn) = self.turn.take() {
-            *turn.memory = std::mem::take(&mut self.memory);
+    fn unlock(&mut self) {
+        if let Some(mut locked) = self.locked.take() {
+            *locked = std::mem::take(&mut self.memory);
         }
     }
 
-    /// Lets other objects take their turns while `work` runs.
-    pub(super) async fn aside<T>(&mut self, work: impl Future<Output = T>) -> T {
-        self.leave();
+    /// Lets the turns of independent objects go on while `work` runs (B28).
+    async fn alongside<T>(&mut self, work: impl Future<Output = T>) -> T {
+        self.unlock();
         let result = work.await;
-        let turn = self.gate.enter(|| Priority::Revocation, &Notify::new()).await;
-        self.resume(turn);
+        self.lock().await;
         result
     }
 
-    /// Lets edits and revocations go ahead while `work` runs. Routine work keeps waiting, and can use the result.
-    pub(super) async fn in_background<T>(&mut self, work: impl Future<Output = T>) -> T {
-        let routine = self.turn.as_mut().and_then(|turn| turn.routine.take());
-        let result = self.aside(work).await;
-        if let Some(turn) = &mut self.turn {
-            turn.routine = routine;
-        }
+    /// Lets all other objects take their turns while `work` runs.
+    pub(super) async fn aside<T>(&mut self, work: impl Future<Output = T>) -> T {
+        self.in_background(Hold::Routine(0), work).await
+    }
+
+    /// Lets edits and revocations of any object go ahead while `work` runs, and as much routine work as `hold` leaves.
+    pub(super) async fn in_background<T>(&mut self, hold: Hold, work: impl Future<Output = T>) -> T {
+        let Some(turn) = self.turn.take() else { return work.await };
+        let mut need = turn.need.clone();
+        need.priority = Priority::Revocation;
+        self.unlock();
+        turn.keep_only(hold);
+        let result = work.await;
+        // Routine work keeps waiting until this turn has resumed, so that it can use the result.
+        self.turn = Some(Turn::enter(&self.gate, || need.clone(), &Notify::new()).await);
+        self.lock().await;
         result
     }
 
-    /// Waits for a call about a key, aside if it may be slow, and counts its timeouts.
+    /// Waits for a call about a key, aside if it may be slow, and counts its timeouts. No change is remembered during a quick read.
     async fn wait<T, F: Future<Output = Result<T, Error>>>(
         &mut self,
         (call, id): (&'static str, &str),
@@ -192,7 +210,11 @@ impl<'a> Session<'a> {
     ) -> Result<T, Error> {
         let extra_timeout = self.extra_timeout(call, id);
         let request = Box::pin(request(extra_timeout));
-        let result = if extra_timeout > pace::SLOW { self.aside(request).await } else { request.await };
+        let result = match call {
+            _ if extra_timeout > pace::SLOW => self.aside(request).await,
+            KEY => request.await,
+            _ => self.alongside(request).await,
+        };
         match result {
             Ok(_) => drop(self.memory.timeouts.remove(&(call, id.to_owned()))),
             Err(Error::Timeout) => *self.memory.timeouts.entry((call, id.to_owned())).or_default() += 1,
@@ -329,21 +351,23 @@ impl<'a> Session<'a> {
         Ok(&self.memory.lists.entry(call).or_insert_with(|| (Instant::now(), Listing::new())).1)
     }
 
-    /// The answers of the members about one bucket: of the first that finds it, or of `all`.
-    async fn read_bucket<F: Future<Output = Result<Option<BucketInfo>, Error>>>(
-        &mut self,
-        connection: &Connection,
-        request: impl Fn(Client) -> F,
-        all: bool,
-    ) -> Result<Vec<BucketInfo>, Failure> {
-        let answers =
-            ask(self.shared, connection, "GetBucketInfo", request, |info| !all && info.is_some()).await;
+    fn found(&mut self, answers: Result<Vec<Option<BucketInfo>>, Error>) -> Result<Vec<BucketInfo>, Failure> {
         let mut found: Vec<_> =
-            answers.map_err(|error| self.unanswered("GetBucketInfo", error))?.into_iter().flatten().collect();
+            answers.map_err(|error| self.unanswered(BUCKET, error))?.into_iter().flatten().collect();
         for info in &mut found {
             self.memory.mask_bucket(info);
         }
         Ok(found)
+    }
+
+    /// The answer of the first member that finds a bucket.
+    async fn read_bucket<F: Future<Output = Result<Option<BucketInfo>, Error>>>(
+        &mut self,
+        connection: &Connection,
+        request: impl Fn(Client) -> F,
+    ) -> Result<Option<BucketInfo>, Failure> {
+        let answers = ask(self.shared, connection, BUCKET, request, Option::is_some).await;
+        Ok(self.found(answers)?.pop())
     }
 
     /// The bucket; `None` if no member finds it.
@@ -355,8 +379,7 @@ impl<'a> Session<'a> {
         if let Some((_, info)) = self.memory.buckets.get(id) {
             return Ok(Some(info.clone()));
         }
-        let info =
-            self.read_bucket(connection, |client| async move { client.bucket(id).await }, false).await?.pop();
+        let info = self.read_bucket(connection, |client| async move { client.bucket(id).await }).await?;
         match &info {
             Some(info) => self.memory.remember_bucket(info.clone(), None),
             None => self.memory.unlist(BUCKETS, id),
@@ -371,7 +394,7 @@ impl<'a> Session<'a> {
         alias: &str,
     ) -> Result<Option<String>, Failure> {
         let request = |client: Client| async move { client.bucket_by_alias(alias).await };
-        Ok(self.read_bucket(connection, request, false).await?.pop().map(|info| info.id))
+        Ok(self.read_bucket(connection, request).await?.map(|info| info.id))
     }
 
     /// The bucket as each member that finds it sees it now.
@@ -380,7 +403,10 @@ impl<'a> Session<'a> {
         connection: &Connection,
         id: &str,
     ) -> Result<Vec<BucketInfo>, Failure> {
-        self.read_bucket(connection, |client| async move { client.bucket(id).await }, true).await
+        // The answers are not remembered, so other turns can go on.
+        let (shared, request) = (self.shared, |client: Client| async move { client.bucket(id).await });
+        let answers = self.alongside(Box::pin(ask(shared, connection, BUCKET, request, |_| false))).await;
+        self.found(answers)
     }
 
     /// The ID that Garage knows. It differs only for a confidential one, and must go nowhere but to Garage and into a Secret.
@@ -405,14 +431,13 @@ impl<'a> Session<'a> {
             ask(
                 shared,
                 connection,
-                "GetKeyInfo",
+                KEY,
                 move |client| async move { client.key(real, extra_timeout).await },
                 Option::is_some,
             )
         };
-        let answers = self.wait(("GetKeyInfo", id), request).await;
-        let mut info =
-            answers.map_err(|error| self.unanswered("GetKeyInfo", error))?.into_iter().flatten().next();
+        let answers = self.wait((KEY, id), request).await;
+        let mut info = answers.map_err(|error| self.unanswered(KEY, error))?.into_iter().flatten().next();
         match &mut info {
             Some(info) => {
                 self.memory.mask(&mut info.access_key_id);
@@ -486,7 +511,7 @@ impl<'a> Session<'a> {
             Call::UpdateKey { key, .. } | Call::ExpireKey { key, .. } | Call::DeleteKey { key } => {
                 self.wait((call.name(), key), request).await
             }
-            _ => Box::pin(request(Duration::ZERO)).await,
+            _ => self.alongside(Box::pin(request(Duration::ZERO))).await,
         };
         let mut reply = result.map_err(|error| {
             let message = format!("could not {call} (Garage: {error})");

@@ -73,6 +73,12 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
             .linked_records::<GarageKey>(&link)
             .for_each(|(record, _)| shared.enqueue(Kind::Record, record));
     }
+    // A key has lost its object, or may have found one again.
+    if directory.find::<GarageKey>(&name).is_none()
+        || (key.id().is_some() && shared.metrics.has_unowned(&key.cluster()))
+    {
+        shared.enqueue(Kind::Unowned, &key.cluster());
+    }
     grants_of(shared, directory, key);
 }
 
@@ -80,7 +86,7 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
 pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     fn of<K: Indexed>(shared: &Shared, directory: &Directory, kind: Kind, cluster: &Name) {
         for (name, object) in K::of(directory).0 {
-            let is_waiting = object.garage_id().is_none() || State::of(object.conditions()).is_missing();
+            let is_waiting = is_in_transit(&**object) || State::of(object.conditions()).is_missing();
             if is_waiting && object.cluster_name() == *cluster {
                 shared.enqueue(kind, name);
             }

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::filing::{Cataloged, Source, file};
 use super::{Kind, Shared, kubernetes, lock, records, triggers};
+use crate::buckets::tenancy::Identity;
 
 fn take<K: Cataloged>(shared: &Shared, name: &Name, stored: Option<DynamicObject>) {
     if let Some(stored) = stored {
@@ -47,6 +48,17 @@ fn take_namespace(shared: &Shared, name: &Name, stored: Option<PartialObjectMeta
         &name.name,
         stored.as_ref().is_some_and(|stored| stored.metadata.deletion_timestamp.is_some()),
     );
+    match stored.as_ref().and_then(|stored| Identity::of(&stored.metadata)) {
+        Some(identity) => directory.identities.namespaces.insert(name.name.clone(), identity),
+        None => directory.identities.namespaces.remove(&name.name),
+    };
+    if stored.is_none() {
+        // Its retained keys are no longer expected.
+        let recorded = directory.records::<GarageKey>().values().map(|record| &record.object);
+        recorded
+            .filter(|key| key.namespace().as_ref() == Some(&name.name))
+            .for_each(|key| shared.enqueue(Kind::Unowned, &key.cluster()));
+    }
     let labels = stored.map(|namespace| namespace.metadata.labels.unwrap_or_default());
     if directory.set_namespace(&name.name, labels) && shared.queues[0].is_open() {
         let selecting = directory
@@ -101,6 +113,12 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
         let mut generations = BTreeMap::new();
         let take_cluster =
             move |shared: &Shared, name: &Name, stored: Option<PartialObjectMeta<GarageCluster>>| {
+                if let Some(identity) = stored.as_ref().and_then(|cluster| Identity::of(&cluster.metadata)) {
+                    shared.edit().identities.clusters.insert(name.clone(), identity);
+                } else {
+                    shared.edit().identities.clusters.remove(name);
+                    shared.metrics.unowned(name, None);
+                }
                 let annotations = stored.as_ref().map(|cluster| cluster.annotations().clone());
                 if shared.edit().set_confirmations(name, annotations.unwrap_or_default()) {
                     triggers::unconfirmed(shared, name);
@@ -111,8 +129,13 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
                     None => generations.remove(name),
                 };
                 if old != generation {
-                    shared.queues[Kind::Handle as usize].set(name, generation.is_some());
+                    for kind in [Kind::Handle, Kind::Unowned] {
+                        shared.queues[kind as usize].set(name, generation.is_some());
+                    }
                     shared.enqueue(Kind::Handle, name);
+                    if old.is_none() {
+                        shared.enqueue(Kind::Unowned, name);
+                    }
                 }
             };
         watches.add("GarageClusters", clusters, None, take_cluster);

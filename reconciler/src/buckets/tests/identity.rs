@@ -1,0 +1,98 @@
+//! Another cluster or a later namespace uses a name again.
+
+use super::access::{World, key_k, placed};
+use super::recovery::{cluster, confirm, entries, ledger};
+use super::*;
+use crate::buckets::adoption::{Basis, Found, Objection};
+use crate::buckets::evidence::{Ledger, Subject};
+use crate::buckets::handover::Origin;
+use crate::buckets::tenancy::Identity;
+
+/// The GarageCluster and the namespace `a` have these UIDs, and were created at these seconds. An entry is written at the second of
+/// its position.
+fn having(mut world: World, site: (&str, i64), namespace: (&str, i64)) -> World {
+    let identity = |(uid, second): (&str, i64)| {
+        Identity::of(&from(json!({"uid": uid, "creationTimestamp": Timestamp::from_second(second).unwrap()})))
+            .unwrap()
+    };
+    world.0.identities.clusters.insert(cluster(), identity(site));
+    world.0.identities.namespaces.insert("a".to_owned(), identity(namespace));
+    world
+}
+
+fn objection(world: &World, ledger: &Ledger, is_known: bool) -> Option<Objection> {
+    let created = from(json!(Timestamp::UNIX_EPOCH));
+    let found = Found { id: "K".to_owned(), created, basis: Basis::Credentials, is_known };
+    adoption::objection(&placed::<GarageKey>("a/app", json!({}), Value::Null), &found, ledger, &world.0)
+}
+
+#[test]
+fn only_a_new_namespace_beside_the_same_cluster_is_asked() {
+    let former = Some(Objection::Former(Name::new("a", "app")));
+    let (same, replaced, rebuilt) =
+        ((("c1", -9), ("n1", -5)), (("c1", -9), ("n2", 5)), (("c2", 3), ("n2", 5)));
+    for lines in [&["key a/app K uids=c1/n1"][..], &["key a/app K"], &[]] {
+        for ((site, namespace), expected) in [(same, &None), (replaced, &former), (rebuilt, &None)] {
+            let world = having(World::tenants(), site, namespace);
+            assert_eq!(
+                objection(&world, &ledger(lines), false),
+                *expected,
+                "{lines:?} {site:?} {namespace:?}"
+            );
+            assert_eq!(objection(&world, &ledger(lines), true), None, "it imports the secret");
+        }
+    }
+    // The key is older than the GarageCluster, as after a rebuild, and only its record or its entry has the UIDs.
+    let recorded = having(World::tenants(), ("c2", 3), ("n2", 5)).recorded(&key_k("a/app", json!({})), false);
+    let mut world = having(recorded, ("c2", 3), ("n3", 9));
+    assert_eq!(objection(&world, &ledger(&[]), false), former);
+    let unrecorded = having(World::tenants(), ("c2", 3), ("n3", 9));
+    assert_eq!(objection(&unrecorded, &ledger(&["key a/app K uids=c2/n2"]), false), former);
+    confirm(&mut world, &evidence::annotation("K"), "a/app");
+    assert_eq!(objection(&world, &ledger(&[]), false), None);
+}
+
+#[test]
+fn a_rebuild_does_not_forget_which_key_was_that_of_an_earlier_namespace() {
+    let marked = ledger(&["key a/app K uids=c1/n1"]).as_former(Subject::Key, "K", &Name::new("a", "app"));
+    let line = format!("key a/app {}", marked.entry(&cluster()).value);
+    assert_eq!(line, "key a/app K former uids=c1/n1");
+    let world = having(World::tenants(), ("c2", 3), ("n3", 5));
+    assert_eq!(objection(&world, &ledger(&[&line]), false), Some(Objection::Former(Name::new("a", "app"))));
+    let both = ledger(&[&line, "key a/app L uids=c1/n2"]);
+    let found = evidence::keys(&placed("a/app", json!({}), Value::Null), &Origin::Derived, &both, &world.0);
+    assert_eq!(found.iter().map(|one| &one.id).collect::<Vec<_>>(), ["L"]);
+}
+
+#[test]
+fn two_kubernetes_clusters_do_not_keep_replacing_each_others_uids() {
+    let own = ledger(&["key a/app K uids=c1/n1"]).latest(Subject::Key, "K").unwrap().clone();
+    let other = ledger(&["key a/app K uids=c2/n2"]);
+    assert!(other.upkeep(&own, false).unwrap().adds && !other.upkeep(&own, true).unwrap().adds);
+}
+
+#[test]
+fn a_key_with_evidence_under_another_cluster_is_foreign() {
+    let elsewhere = |own: &[&str]| {
+        let mut foreign = entries("garage/other", &["key a/app L revision=1 previous=K", "salt keys theirs"]);
+        foreign.iter_mut().for_each(|stored| stored.token.push('f'));
+        Ledger::new(&cluster(), [foreign, entries("garage/garage", own)].concat())
+    };
+    let (mut world, key) = (having(World::tenants(), ("c1", -9), ("n1", -5)), key_k("a/app", json!({})));
+    for is_known in [false, true] {
+        assert!(matches!(objection(&world, &elsewhere(&[]), is_known), Some(Objection::Foreign(_))));
+    }
+    let shared = elsewhere(&["key a/app K", "salt keys first", "salt keys second"]);
+    assert_eq!((shared.salt.as_deref(), shared.salts.len()), (Some("first"), 3));
+    assert_eq!(objection(&world, &shared, false), None, "a rebuild finds a key that was shared before");
+    assert!(adoption::check_deletion(&key, &shared, &world.0).is_err());
+
+    // B5 covers a handle beside the cluster.
+    let beside = world.0.identities.clusters[&cluster()].clone();
+    world.0.identities.clusters.insert(Name::new("garage", "other"), beside);
+    assert_eq!(
+        (objection(&world, &elsewhere(&[]), true), adoption::check_deletion(&key, &shared, &world.0)),
+        (None, Ok(()))
+    );
+    assert!(objection(&world, &elsewhere(&[]), false).is_some());
+}
