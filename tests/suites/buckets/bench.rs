@@ -56,7 +56,10 @@ pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
             all(&world, KEY, "its deletion", |key| key.metadata.deletion_timestamp.is_none()),
         )
         .await?;
+        let before = calls(&world).await?.remove("DeleteAdminToken").unwrap_or(0);
         measure(&world, "delete the rest", delete(&world)).await?;
+        let removals = calls(&world).await?["DeleteAdminToken"] - before;
+        assert!(removals <= 2 * size as u64 + 1, "{removals} calls removed the evidence");
         assert_eq!(world.counts().await?, (0, 0));
     }
     Ok(())

@@ -10,7 +10,7 @@ use super::lock;
 use super::memory::Memory;
 use crate::buckets::pace::{Need, Priority};
 
-/// How many turns run at once. Garage hashes the admin token of each call on a thread that also serves its clients.
+/// How many turns run at once. A member still gets one call at a time (G52), so a turn works with Kubernetes while the others wait for Garage.
 const WIDTH: usize = 3;
 /// How far down the line an independent object is looked for.
 const LOOKAHEAD: usize = 32;

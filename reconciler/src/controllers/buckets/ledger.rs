@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::connect::Connection;
 use super::gate::Hold;
-use super::memory::LEDGER;
+use super::memory::{LEDGER, Memory};
 use super::session::{CONNECTED, Session, is_denied, read_ledger};
 use crate::buckets::Failure;
 use crate::buckets::evidence::{Evidence, Ledger, Subject, Unstored, salt_entry};
@@ -185,16 +185,24 @@ pub(super) async fn tidy(session: &mut Session<'_>) {
         })
     };
     for _ in 0..TIDIED {
-        let Some(due) = session.memory.obsolete.iter().find(|one| is_unowned(one)).cloned() else { return };
-        let Ok(connection) = session.connect().await else { return };
-        let tokens = match recent(session, &connection).await {
-            Ok((_, ledger)) => ledger.tokens(due.0, &due.1),
-            Err(Unstored::NotAllowed) => Vec::new(),
-            Err(_) => return,
-        };
-        if let Err(why) = remove(session, &connection, (due.0, std::slice::from_ref(&due.1)), tokens).await {
+        let Memory { obsolete, tidying, .. } = &mut session.memory;
+        let Some(due) = obsolete.difference(tidying).find(|one| is_unowned(one)).cloned() else { return };
+        tidying.insert(due.clone());
+        let removed = remove_obsolete(session, &due).await;
+        session.memory.tidying.remove(&due);
+        if let Err(why) = removed {
             return tracing::debug!(%cluster, ?why, "evidence not removed");
         }
         session.memory.obsolete.remove(&due);
     }
+}
+
+async fn remove_obsolete(session: &mut Session<'_>, (subject, id): &(Subject, String)) -> Result<(), Unstored> {
+    let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
+    let tokens = match recent(session, &connection).await {
+        Ok((_, ledger)) => ledger.tokens(*subject, id),
+        Err(Unstored::NotAllowed) => Vec::new(),
+        Err(why) => return Err(why),
+    };
+    remove(session, &connection, (*subject, std::slice::from_ref(id)), tokens).await
 }

@@ -31,6 +31,8 @@ pub(super) struct Memory {
     pub ledger_error: Option<(Instant, Error)>,
     /// The buckets and keys whose evidence is to be removed.
     pub obsolete: BTreeSet<(Subject, String)>,
+    /// Those of them whose removal another turn is waiting for.
+    pub tidying: BTreeSet<(Subject, String)>,
     /// The code of the incident in which each bucket or key has vanished, for the objects that have not noticed yet.
     pub vanished: HashMap<(Subject, String), String>,
     pub buckets: HashMap<String, (Instant, BucketInfo)>,
