@@ -43,6 +43,7 @@
 //! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
 
 pub mod act;
+pub mod admission;
 mod backend;
 mod buckets;
 pub mod caches;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::names::HostPathClaim;
+use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::rollout::RenewalPhase;
 use holdfast_crds::spec;
-use holdfast_crds::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::status::{NodeLocalService, ServicePhase, Time, Verification};
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -24,6 +25,37 @@ pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
         .or_else(|| restarting_for_factor(&view.cluster))
         .or_else(|| under_maintenance(&view.cluster))
         .or_else(|| unsupported_engine(&view.cluster))
+}
+
+/// N70: the operation that waits for the running proof, which every restart of a member sets back.
+pub(crate) fn awaiting_proof(cluster: &GarageCluster, proof: Option<&Verification>) -> Option<&'static str> {
+    let proof = proof.filter(|proof| proof.phase.is_active())?;
+    let waiting = [
+        (cluster.rebuild_under_way(), "the rolling rebuild"),
+        (replacement_awaits(cluster, proof), "the disk replacement"),
+        (cluster.service().is_some_and(|it| it.is_hold() && it.phase == ServicePhase::Waiting), "the hold"),
+        (cluster.removal_under_way().is_some(), "the removal"),
+        (cluster.factor_change_under_way().is_some(), "the change of the replication factor"),
+    ];
+    waiting.into_iter().find_map(|(is_waiting, what)| is_waiting.then_some(what))
+}
+
+/// Whether the record of `replace-disk` is at a step that waits for this proof. The last step ends with its proof, also if the
+/// command is not running to record that.
+fn replacement_awaits(cluster: &GarageCluster, proof: &Verification) -> bool {
+    #[derive(serde::Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Record {
+        site_uid: String,
+        step: String,
+        verified_before: Option<Time>,
+    }
+    let record = cluster.annotation(REPLACE_DISK).and_then(|text| serde_json::from_str::<Record>(text).ok());
+    record.is_some_and(|record| {
+        Some(record.site_uid) == cluster.uid()
+            && matches!(record.step.as_str(), "Verify" | "Refill")
+            && proof.verified_at <= record.verified_before
+    })
 }
 
 /// X6: no repair of a proof runs until the metadata has synced, or while all members restart.
@@ -166,6 +198,27 @@ mod tests {
 
     use super::*;
     use crate::testing::fixtures::kubernetes::{read, view};
+
+    #[test]
+    fn a_replacement_awaits_only_its_own_proofs() {
+        let [before, since] = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"];
+        for (uid, step, phase, verified_at, expected) in [
+            ("own", "Verify", "Settling", before, true),
+            ("own", "Refill", "ScanningBlocks", before, true),
+            ("own", "Verify", "Partial", before, false),
+            ("own", "Refill", "Settling", since, false),
+            ("own", "Done", "Settling", before, false),
+            ("restored", "Verify", "Settling", before, false),
+        ] {
+            let record = json!({"siteUid": uid, "step": step, "verifiedBefore": before, "image": ""});
+            let cluster: Arc<GarageCluster> = read(json!({
+                "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "spec": {},
+                "metadata": {"uid": "own", "annotations": {REPLACE_DISK: record.to_string()}},
+            }));
+            let proof: Arc<Verification> = read(json!({"phase": phase, "verifiedAt": verified_at}));
+            assert_eq!(awaiting_proof(&cluster, Some(&proof)).is_some(), expected, "{record} {proof:?}");
+        }
+    }
 
     #[test]
     fn no_other_operation_begins_while_a_rollout_deletes_a_pod_or_the_cache_still_shows_it() {

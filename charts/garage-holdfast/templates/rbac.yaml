@@ -115,6 +115,12 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, delete{{ if $members.manage }}, patch{{ end }}]
+  {{- if and $members.manage (ne (toString $members.dryRunPods) "false") }}
+  # Used only for a dry run, which shows whether the next Pod of a member would be admitted.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [create]
+  {{- end }}
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch{{ if $members.manage }}, create, update{{ end }}]

@@ -169,6 +169,8 @@ pub mod annotation {
             POD_EXTRAS_HASH = "pod-extras-hash";
             /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
             POD_METADATA_HASH = "pod-metadata-hash";
+            /// On a workload: digests of the Pod template that the operator last wrote, and the generation that this produced.
+            TEMPLATE_WRITTEN = "template-written";
             /// On a Pod: its Garage listens for no clients, because the replication factor is being raised.
             CLOSED_TO_CLIENTS = "closed-to-clients";
             /// On a ConfigMap: its name without the content's hash.

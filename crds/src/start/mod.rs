@@ -18,6 +18,8 @@ use crate::v1beta2::GarageCluster;
 
 /// The name of the init container, and of its volume with the list.
 pub const CHECK_DISKS: &str = "holdfast-check-disks";
+/// A variable of that container. Its value is the format of the tasks that the image can run for the plugin (H49).
+pub const TASK_FORMAT: (&str, &str) = ("HOLDFAST_TASK_FORMAT", "1");
 /// The file with the [`List`], and its key in the ConfigMap.
 pub const LIST_FILE: &str = "list.json";
 /// The file with the certificate authorities of the Kubernetes cluster, beside the list.

@@ -18,6 +18,7 @@ pub(crate) mod images;
 pub(crate) mod live;
 mod member;
 mod members;
+pub(crate) mod next_pod;
 pub(crate) mod node_local;
 pub(crate) mod objects;
 mod pins;

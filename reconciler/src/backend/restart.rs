@@ -13,6 +13,7 @@ use holdfast_crds::spec::UpdateStrategyType;
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
 
+use super::next_pod;
 use super::scope::Scope;
 use crate::act::Action;
 use crate::observe::KubernetesView;
@@ -60,6 +61,7 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
     if let Some(why) = missing_reference(view, template)
         .or_else(|| wrong_rpc_secret(view, template))
         .or_else(|| missing_claim(view, &member, template))
+        .or_else(|| refused(view, &member))
     {
         return Some(found(Cause::Missing, why));
     }
@@ -148,6 +150,12 @@ fn missing_claim(view: &KubernetesView, member: &MemberName, template: &PodSpec)
         volumes.all().any(|volume| volume.claim_name(name) == claim).then_some(claim)
     })?;
     Some(format!("a new Pod needs claim {missing}, which does not exist; create it"))
+}
+
+/// N159: what the API server has answered to a dry run of the next Pod.
+fn refused(view: &KubernetesView, member: &MemberName) -> Option<String> {
+    let why = view.refused_pods.get(&next_pod::key(member))?;
+    Some(format!("the API server would refuse its new Pod ({why}); change the spec, or that policy or quota"))
 }
 
 fn missing_reference(view: &KubernetesView, template: &PodSpec) -> Option<String> {

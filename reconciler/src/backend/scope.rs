@@ -4,7 +4,7 @@ use std::fmt;
 
 use holdfast_crds::ids::{MemberName, MemberRef, PoolName};
 use holdfast_crds::names::{self, label};
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt as _;
 
 use crate::garage::Version;
@@ -44,13 +44,18 @@ impl Scope {
 
     /// The template as it is stored.
     pub(super) fn template<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodSpec> {
+        self.whole_template(view)?.spec.as_ref()
+    }
+
+    /// The same with its labels and annotations.
+    pub(super) fn whole_template<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodTemplateSpec> {
         match self {
             Self::Pool(pool) => {
                 let name = names::daemon_set_name(view.cluster.metadata.name.as_ref()?, pool);
-                view.daemon_sets.get(&name)?.spec.as_ref()?.template.spec.as_ref()
+                Some(&view.daemon_sets.get(&name)?.spec.as_ref()?.template)
             }
             Self::Member(member) => {
-                view.stateful_sets.get(member.garage_node()?)?.spec.as_ref()?.template.spec.as_ref()
+                Some(&view.stateful_sets.get(member.garage_node()?)?.spec.as_ref()?.template)
             }
         }
     }

@@ -134,6 +134,7 @@ fn convert(old: Facts) -> HoldFacts {
         is_back: old.is_back,
         other_identity: old.other_identity,
         other_serves: old.other_serves,
+        evictions_blocked: Ok(()),
         has_clients: old.has_clients,
         namespace: old.namespace,
     }

@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::{Check, Input, keep, member};
+use crate::act::Kind;
 use crate::backend::{self, LiveObjects, LiveState, SiteState};
 use crate::caches::ended;
 use crate::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
@@ -20,7 +21,7 @@ use crate::observe::{Core, GarageView, KubernetesView, evaluate};
 use crate::site::members::last_run;
 use crate::site::members::member::Member;
 use crate::site::members::obstacle::Cause;
-use crate::site::resources::clients;
+use crate::site::resources::{clients, eviction};
 use crate::site::updates::running_config;
 use crate::{disruption, operations};
 
@@ -81,6 +82,7 @@ pub(super) fn of_hold(
         is_back: unasked(),
         other_identity: None,
         other_serves: false,
+        evictions_blocked: evictions_blocked(input, member_name),
         has_clients: input.settings.manage && clients::can_leave(kubernetes, member_name),
     };
     let Known { hindered, elsewhere } = with_members(input, &mut facts);
@@ -120,6 +122,22 @@ pub(super) fn of_hold(
     // Report the cause, which an administrator can fix, instead of the effect that its peers do not see it.
     facts.is_back = facts.is_back.map_err(|why| hindered.unwrap_or(why));
     facts
+}
+
+/// N70: the budget that the hold has asked for exists, and is closed.
+fn evictions_blocked(input: &Input<'_>, member: &MemberName) -> Check {
+    let view = &input.observation.kubernetes;
+    let has_budgets = input.settings.manage && backend::objects::has_evictable_pods(view);
+    let Some(other) = eviction::unprotected(view, member).filter(|_| has_budgets) else { return Ok(()) };
+    let mut refused = input.memory.refused.iter();
+    let cause =
+        refused.find(|(target, _)| target.starts_with(Kind::PodDisruptionBudget.as_str())).map_or_else(
+            || "check whether another budget has its name, or a policy changes it".to_owned(),
+            |(target, why)| format!("the API server refuses {target} ({why}); change that policy or quota"),
+        );
+    Err(format!(
+        "it keeps running until the operator's PodDisruptionBudget keeps {other} from being evicted: {cause}"
+    ))
 }
 
 /// The identity that may be stopped without a proof.

@@ -34,7 +34,7 @@ pub struct KubernetesView {
     /// The PersistentVolumeClaims of its members, by name. An `existingClaim` is here only if it has the cluster's label.
     pub claims: Objects<PersistentVolumeClaim>,
     /// Why a workload gets no Pod. The API server's words are under a DaemonSet's name or `StatefulSet/NAME`, and another user of a
-    /// member's claims is under `InUse/NAME`.
+    /// member's claims is under `InUse/NAME`. Keys that begin with `Next/` have its refusal of a running member's next Pod.
     pub refused_pods: BTreeMap<String, String>,
     /// Its ConfigMaps, by name.
     pub config_maps: Objects<ConfigMap>,

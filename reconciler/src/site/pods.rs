@@ -98,6 +98,12 @@ pub(crate) fn is_from(template: Option<&PodTemplateSpec>, pod: &Pod) -> bool {
             .is_none_or(|hash| pod.annotations().get(POD_METADATA_HASH) == Some(hash))
 }
 
+/// N160: whether admission has removed those hashes from a Pod that Kubernetes created from the current revision of its workload.
+/// The Pod has that `revision` in this label. Replacing it would give another Pod without them.
+pub(crate) fn lost_its_hashes(pod: &Pod, label: &str, revision: Option<&String>) -> bool {
+    !pod.annotations().contains_key(CONFIG_HASH) && revision.is_some() && pod.labels().get(label) == revision
+}
+
 /// Deletes exactly this Pod. Its workload then creates one from the current template, so this is how a member restarts.
 pub(crate) fn delete(pod: &Pod) -> Action {
     Action::Delete {

@@ -6,7 +6,7 @@ use super::imports::{Imports, in_cycles};
 
 /// The layers of the reconciler, lowest first. A module may use only the modules that are listed before it.
 const LAYERS: [(&str, &[&str]); 5] = [
-    ("utilities", &["spans", "clock", "requeue", "status_merge", "finalizers", "lease"]),
+    ("utilities", &["spans", "clock", "requeue", "status_merge", "finalizers", "lease", "admission"]),
     ("access to Garage and Kubernetes", &["garage", "act", "caches", "observe"]),
     ("running a site", &["rollout", "site", "backend", "operate", "load"]),
     (

@@ -22,7 +22,7 @@ use crate::site::members::member::{Member, Roster};
 use crate::site::members::record::Record;
 use crate::site::pods;
 use crate::site::problem::Problem;
-use crate::site::resources::objects::{create_config, merge};
+use crate::site::resources::objects::create_config;
 use crate::site::resources::owners::stripped;
 use crate::site::resources::secrets::Ready;
 use crate::site::{Input, SitePlan};
@@ -129,13 +129,13 @@ impl Planner<'_> {
             let replicas = if starts || member.pod.is_some() && !member.held { RUNNING } else { 0 };
             // N126: from a claim template, Kubernetes could create an empty claim before the operator creates the restored one.
             let templated = |volume: &Volume| volume.managed().is_some_and(|it| it.data_source_ref.is_none());
-            step.actions.push(Action::Create(workload.stateful_set(replicas, templated)));
+            step.actions.push(Action::Create(template::created(workload.stateful_set(replicas, templated))));
             return false;
         };
         // Only a hold stops a member, after its own checks.
         let replicas = if starts { RUNNING } else { switch::replicas(found).min(RUNNING) };
         let wanted = workload.stateful_set(replicas, |volume| volumes::has_template(found, &volume.name));
-        match update(found, wanted) {
+        match update(found, wanted, problems) {
             Ok(None) => member.pod.is_none_or(|pod| pod.annotations().get(CONFIG_HASH) == Some(&config.hash)),
             Ok(Some(action)) => {
                 step.actions.push(action);
@@ -232,11 +232,14 @@ fn start(set: &StatefulSet) -> Action {
 }
 
 /// Brings the fields that can be changed up to date. The selector, the Service name and the claim templates stay.
-fn update(found: &StatefulSet, mut wanted: Object) -> Result<Option<Action>, String> {
+fn update(
+    found: &StatefulSet,
+    wanted: Object,
+    problems: &mut Vec<Problem>,
+) -> Result<Option<Action>, String> {
     let name = found.name_any();
     let mut next =
         serde_json::to_value(found).map_err(|error| format!("StatefulSet {name} cannot be read: {error}"))?;
-    template::mark_edited_metadata(&next, &mut wanted.value);
     let wanted = wanted.value;
     if !same_map(next.pointer("/spec/selector/matchLabels"), wanted.pointer("/spec/selector/matchLabels")) {
         return Err(format!(
@@ -244,18 +247,12 @@ fn update(found: &StatefulSet, mut wanted: Object) -> Result<Option<Action>, Str
         ));
     }
     let is_owned = found.owner_references().iter().any(|owner| owner.controller == Some(true));
-    let is_current = template::is_current(&next, &wanted);
+    let is_current = !template::update(&mut next, wanted.clone(), problems);
     if is_owned && is_current && next["spec"]["replicas"] == wanted["spec"]["replicas"] {
         return Ok(None);
     }
     for field in ["replicas", RETENTION] {
         next["spec"][field] = wanted["spec"][field].clone();
-    }
-    // A template that differs only in its hash stays, or its Pod would count as outdated.
-    if !is_current {
-        merge(&mut next, "labels", &wanted["metadata"]["labels"]);
-        next["spec"]["updateStrategy"] = wanted["spec"]["updateStrategy"].clone();
-        next["spec"]["template"] = wanted["spec"]["template"].clone();
     }
     if !is_owned {
         let owners = |set: &Value| set["metadata"]["ownerReferences"].as_array().cloned().unwrap_or_default();

@@ -88,7 +88,12 @@ pub fn plan(
 
 /// Whether the Pod was made from the DaemonSet's template as it is now.
 pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
+    // A DaemonSet that was created again counts its templates from the beginning.
+    let creator =
+        member.daemon_set.filter(|set| set.metadata.creation_timestamp <= pod.metadata.creation_timestamp);
+    let revision = creator.and_then(|set| set.annotations().get("deprecated.daemonset.template.generation"));
     pods::is_from(member.daemon_set.and_then(|set| Some(&set.spec.as_ref()?.template)), pod)
+        || pods::lost_its_hashes(pod, "pod-template-generation", revision)
 }
 
 /// Whether it has an older Garage than the one that wrote the disk. Its template was changed externally, or this reconcile

@@ -21,7 +21,7 @@ use crate::site::members::startup::waits;
 use crate::site::pods;
 use crate::site::problem::Problem;
 use crate::site::render::config::MemberConfig;
-use crate::site::resources::objects::{create_config, merge};
+use crate::site::resources::objects::create_config;
 use crate::site::resources::owners::{self, is_ours, stripped};
 use crate::site::resources::secrets::{Ready, pool_config};
 
@@ -111,10 +111,16 @@ fn daemon_set(
         // predecessor's orphaned Pods: the new DaemonSet adopts them, and would stop them all at once.
         let running = pods.iter().find_map(|pod| orphan_token(site, pool, pod));
         let token = running.unwrap_or(fence::ADOPTION_FENCED);
-        actions.push(Action::Create(render::daemon_set(site, pool, config, &ready.mounted, token)));
+        actions.push(Action::Create(template::created(render::daemon_set(
+            site,
+            pool,
+            config,
+            &ready.mounted,
+            token,
+        ))));
         return false;
     };
-    let Ok(value) = serde_json::to_value(found.as_ref()) else { return false };
+    let Ok(mut value) = serde_json::to_value(found.as_ref()) else { return false };
     if let Some(adoption) = owners::adopt(&site.id, Kind::DaemonSet, &value) {
         actions.push(adoption);
         return false;
@@ -146,8 +152,7 @@ fn daemon_set(
         }
         token = names::workload_token(found.metadata.uid.as_deref().unwrap_or_default());
     }
-    let mut wanted = render::daemon_set(site, pool, config, &ready.mounted, &token);
-    template::mark_edited_metadata(&value, &mut wanted.value);
+    let wanted = render::daemon_set(site, pool, config, &ready.mounted, &token);
     if !same_selector(found, &wanted) {
         problems.push(Problem::new(
             PoolsReason::ConfigurationInvalid,
@@ -159,13 +164,8 @@ fn daemon_set(
         ));
         return false;
     }
-    if !template::is_current(&value, &wanted.value) {
-        let mut next = value;
-        merge(&mut next, "labels", &wanted.value["metadata"]["labels"]);
-        merge(&mut next, "annotations", &wanted.value["metadata"]["annotations"]);
-        next["spec"]["updateStrategy"] = wanted.value["spec"]["updateStrategy"].clone();
-        next["spec"]["template"] = wanted.value["spec"]["template"].clone();
-        actions.push(Action::Update(stripped(Kind::DaemonSet, next)));
+    if template::update(&mut value, wanted.value, problems) {
+        actions.push(Action::Update(stripped(Kind::DaemonSet, value)));
         return false;
     }
     pods.iter().all(|pod| {

@@ -197,7 +197,10 @@ pub(super) async fn tidy(session: &mut Session<'_>) {
     }
 }
 
-async fn remove_obsolete(session: &mut Session<'_>, (subject, id): &(Subject, String)) -> Result<(), Unstored> {
+async fn remove_obsolete(
+    session: &mut Session<'_>,
+    (subject, id): &(Subject, String),
+) -> Result<(), Unstored> {
     let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
     let tokens = match recent(session, &connection).await {
         Ok((_, ledger)) => ledger.tokens(*subject, id),

@@ -24,6 +24,7 @@ use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::{proof, site, spans};
 
+mod admission_io;
 mod content_io;
 mod disk_check_io;
 mod disruption_io;

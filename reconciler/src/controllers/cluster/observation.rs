@@ -8,8 +8,8 @@ use holdfast_crds::status::{ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 
-use super::Shared;
 use super::memory::Memory;
+use super::{Shared, admission_io};
 use crate::maintenance::{self, LiveObjects};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
@@ -29,6 +29,9 @@ pub(super) async fn observe(
     if let Some(why) = &view.unread {
         let garage = GarageView::not_observed(NotObserved { what: format!("any Garage Pod: {why}") });
         return Observation { kubernetes: view, garage };
+    }
+    if shared.settings.pools.manage {
+        admission_io::ask(&shared.context.client, &mut view, &mut memory.admission).await;
     }
     load::read_identities(&view, &mut memory.pool, &shared.context.http, &shared.context.client).await;
     let garage = match load::endpoints(&view, &memory.pool) {

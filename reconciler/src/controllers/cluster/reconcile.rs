@@ -26,7 +26,7 @@ use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
 use crate::site::resources::eviction;
 use crate::status::Parts;
-use crate::{disruption, factor, load, maintenance, operate, proof, proof_input, rollout, site};
+use crate::{disruption, factor, load, maintenance, operate, operations, proof, proof_input, rollout, site};
 
 /// When the next reconcile is due.
 pub(super) enum Next {
@@ -238,7 +238,10 @@ async fn decide(
 
     // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
+        let verification = proof.redundancy.as_ref().and_then(|it| it.verification.as_ref());
+        let awaiting_proof = operations::awaiting_proof(&live.cluster, verification);
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
+            || awaiting_proof.is_some()
             || removal.busy().is_some()
             || factor_io::busy(&factor).is_some()
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
@@ -250,6 +253,12 @@ async fn decide(
         };
         if let Some(step) = disruption.as_mut().filter(never) {
             guard.note_blocked_drains(&mut step.condition.message);
+        }
+        if let Some((step, what)) = disruption.as_mut().zip(awaiting_proof) {
+            step.condition.message = format!(
+                "{}; evictions wait until the proof for {what} has completed",
+                step.condition.message
+            );
         }
     }
     // While a member is behind, that is the more urgent answer.

@@ -81,6 +81,8 @@ pub(crate) struct HoldFacts {
     pub(crate) other_identity: Option<NodeId>,
     /// That other identity has a storage role: it holds data, and the records are wrong.
     pub(crate) other_serves: bool,
+    /// A disruption budget keeps every other member from being evicted.
+    pub(crate) evictions_blocked: Check,
     /// Clients are sent to it, and can be sent to others.
     pub(crate) has_clients: bool,
 }

@@ -321,6 +321,17 @@ fn deactivate(
     if facts.has_clients && since < CLIENTS_LEAVE {
         return Some(deactivating(facts));
     }
+    // N70: stopping a member that is down costs no availability, and one that another client has started cannot wait.
+    if let Err(why) = &facts.evictions_blocked
+        && returns.is_none()
+        && !is_idle(facts)
+    {
+        return Some(if since < CLIENTS_LEAVE {
+            deactivating(facts)
+        } else {
+            waits(facts, Reason::WaitingForMembers, why)
+        });
+    }
     actions.push(switch.stop());
     let returns = returns.unwrap_or(0);
     Some(if returns >= CONTESTED { contested(facts, returns) } else { deactivating(facts) })

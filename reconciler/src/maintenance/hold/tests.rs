@@ -76,6 +76,7 @@ fn whole() -> HoldFacts {
         is_back: Ok(()),
         other_identity: None,
         other_serves: false,
+        evictions_blocked: Ok(()),
         has_clients: false,
     }
 }

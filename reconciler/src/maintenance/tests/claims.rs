@@ -77,6 +77,18 @@ fn a_hold_keeps_the_claims_of_a_stateful_set_that_would_delete_them() {
 }
 
 #[test]
+fn a_running_member_is_stopped_only_after_the_budget_was_seen_closed() {
+    let mut world = World::on(Backend::Claims);
+    world.turn_to(Phase::Deactivating);
+    for _ in 0..3 {
+        world.kube.remove(Kind::PodDisruptionBudget, "site-a-maintenance");
+        world.now += 60;
+        assert_eq!(world.reconcile().actions, []);
+    }
+    world.turn_to(Phase::OutOfService);
+}
+
+#[test]
 fn a_member_on_a_dead_node_is_stopped_when_that_node_is_declared_off() {
     let mut world = dead();
     world.kube.edit(Kind::Node, SERVICED, |node| {

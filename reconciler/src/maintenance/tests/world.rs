@@ -445,7 +445,11 @@ impl World {
                 self.check();
             }
         }
-        for action in &pools.actions {
+        let is_busy = decided.service.as_ref().is_some_and(NodeLocalService::is_under_way);
+        let budgets = pools.eviction.iter().flat_map(|it| {
+            it.plan(&observation.kubernetes, site::resources::eviction::State::Whole, is_busy)
+        });
+        for action in &pools.actions.iter().cloned().chain(budgets).collect::<Vec<_>>() {
             let before = self.label(SERVICED);
             self.act(action);
             let after = self.label(SERVICED);

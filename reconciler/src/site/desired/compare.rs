@@ -1,7 +1,7 @@
 //! Whether an object that exists is already what was rendered.
 
 use holdfast_crds::units::amount;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Whether `found` has everything that `wanted` says. The API server adds defaults, so keys that only
 /// `found` has do not count; lists are compared element by element, in order and in number. Quantities
@@ -37,6 +37,18 @@ pub fn same_map(found: Option<&Value>, wanted: Option<&Value>) -> bool {
 /// Whether `found` has every entry of `wanted`, a map of user-defined strings in which an empty value is significant.
 pub fn has_texts(found: &Value, wanted: &Value) -> bool {
     wanted.as_object().is_none_or(|wanted| wanted.iter().all(|(key, value)| found.get(key) == Some(value)))
+}
+
+/// Adds the wanted entries to the `labels` or `annotations` of an object.
+pub(crate) fn merge(found: &mut Value, map: &str, wanted: &Value) {
+    let Some(wanted) = wanted.as_object().filter(|map| !map.is_empty()) else { return };
+    let have = &mut found["metadata"][map];
+    if !have.is_object() {
+        *have = Value::Object(Map::new());
+    }
+    if let Some(have) = have.as_object_mut() {
+        have.extend(wanted.clone());
+    }
 }
 
 /// Whether the API server stores this value as absent. `false` and 0 are excluded, because they can be meaningful, as in

@@ -1,14 +1,17 @@
-//! Compares the Pod template of an existing workload with the rendered one, including what the spec no longer has (N59).
+//! Brings the Pod template of a workload up to date. What the spec no longer has is removed (N59), and what admission adds stays (N160).
 
+use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::workload::{
     ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH,
-    POD_SPEC_HASH,
+    POD_SPEC_HASH, TEMPLATE_WRITTEN,
 };
-use holdfast_crds::names::h16;
+use holdfast_crds::names::{PREFIX, h16};
 use serde_json::{Value, json};
 
-use super::compare::{covers, has_texts, same_map};
+use super::compare::{covers, has_texts, merge, same_map};
+use crate::act::Object;
 use crate::garage::version::tag;
+use crate::site::problem::Problem;
 
 /// Parts of a Pod spec that the API server never adds.
 const NEVER_DEFAULTED: [&str; 7] = [
@@ -24,9 +27,110 @@ const NEVER_DEFAULTED: [&str; 7] = [
 /// Parts of the `garage` container that the API server never adds.
 const NEVER_DEFAULTED_IN_CONTAINER: [&str; 3] = ["resources", "securityContext", "envFrom"];
 
-/// Whether a DaemonSet or StatefulSet has the wanted template. The comparison is by content, because garage-operator
-/// computes another `pod-spec-hash` for the same Pod.
-pub(crate) fn is_current(found: &Value, wanted: &Value) -> bool {
+/// What the operator last wrote, so that it can tell the result of admission from a later edit (N160). Every change of a
+/// workload's spec raises its generation.
+#[derive(Debug, PartialEq)]
+struct Written {
+    /// A digest of the template.
+    template: String,
+    /// A digest of the user's labels and annotations in it.
+    metadata: String,
+    /// The generation that the write was to produce.
+    generation: i64,
+}
+
+impl Written {
+    fn of(wanted: &Value, generation: i64) -> Self {
+        Self {
+            template: h16(&wanted["spec"]["template"].to_string()),
+            metadata: users_metadata(wanted),
+            generation,
+        }
+    }
+
+    fn read(found: &Value) -> Option<Self> {
+        let (template, rest) =
+            found["metadata"]["annotations"][TEMPLATE_WRITTEN].as_str()?.split_once('/')?;
+        let (metadata, generation) = rest.split_once('/')?;
+        Some(Self {
+            template: template.to_owned(),
+            metadata: metadata.to_owned(),
+            generation: generation.parse().ok()?,
+        })
+    }
+
+    fn store(&self, workload: &mut Value) {
+        let Self { template, metadata, generation } = self;
+        workload["metadata"]["annotations"][TEMPLATE_WRITTEN] =
+            format!("{template}/{metadata}/{generation}").into();
+    }
+}
+
+/// A workload that does not exist yet, as it is created.
+pub(crate) fn created(mut workload: Object) -> Object {
+    Written::of(&workload.value, 1).store(&mut workload.value);
+    workload
+}
+
+/// Gives a DaemonSet or StatefulSet the wanted template, labels and annotations. Returns whether it has to be written.
+pub(crate) fn update(workload: &mut Value, mut wanted: Value, problems: &mut Vec<Problem>) -> bool {
+    let written = Written::read(workload);
+    mark_edited_metadata(workload, &mut wanted, written.as_ref());
+    let generation = workload["metadata"]["generation"].as_i64().unwrap_or_default();
+    let was_written_for = |generation| written == Some(Written::of(&wanted, generation));
+    let has_template = has_template(workload, &wanted);
+    let is_admitted = !has_template && generation > 0 && was_written_for(generation);
+    let lost = lost_field(workload, &wanted).filter(|_| is_admitted);
+    let maps = ["labels", "annotations"];
+    let has_metadata = maps.iter().all(|map| has_texts(&workload["metadata"][map], &wanted["metadata"][map]));
+    if has_metadata && (has_template || is_admitted && lost.is_none()) {
+        return false;
+    }
+    problems.extend(lost.map(|field| {
+        let name = workload["metadata"]["name"].as_str().unwrap_or_default();
+        let message = format!("an admission policy changes {field} of the workload {name}, which the operator relies on; exempt the workload from it");
+        Problem::new(PoolsReason::ConfigurationInvalid, message)
+    }));
+    // If admission restores what is stored, the spec does not change and keeps its generation.
+    let stays = has_template || is_admitted || was_written_for(generation + 1);
+    let next = Written::of(&wanted, if stays { generation } else { generation + 1 });
+    for map in maps {
+        merge(workload, map, &wanted["metadata"][map]);
+    }
+    next.store(workload);
+    for field in ["updateStrategy", "template"] {
+        workload["spec"][field] = wanted["spec"][field].take();
+    }
+    true
+}
+
+/// A field that guards the members, and that the stored workload lacks.
+fn lost_field(found: &Value, wanted: &Value) -> Option<String> {
+    if found["spec"]["updateStrategy"]["type"] != "OnDelete" {
+        return Some("updateStrategy".to_owned());
+    }
+    let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
+    let of_maps = [("metadata", "labels"), ("metadata", "annotations"), ("spec", "nodeSelector")]
+        .into_iter()
+        .find_map(|(part, map)| {
+            let mut ours = want[part][map].as_object()?.iter().filter(|(key, _)| key.starts_with(PREFIX));
+            ours.find(|(key, value)| have[part][map][key.as_str()] != **value)
+                .map(|(key, _)| format!("{key} in the {map} of the Pod template"))
+        });
+    of_maps.or_else(|| {
+        ["containers", "initContainers", "schedulingGates"].into_iter().find_map(|list| {
+            let has = |name: &Value| {
+                have["spec"][list].as_array().into_iter().flatten().any(|it| it["name"] == *name)
+            };
+            let lost = want["spec"][list].as_array()?.iter().find(|it| !has(&it["name"]))?;
+            Some(format!("{} in the {list} of the Pod template", lost["name"].as_str()?))
+        })
+    })
+}
+
+/// Whether a workload has the wanted template. The comparison is by content, because garage-operator computes another
+/// `pod-spec-hash` for the same Pod. A template that differs only in its hash stays, or its Pod would count as outdated.
+fn has_template(found: &Value, wanted: &Value) -> bool {
     let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
     let annotations = |template: &Value| without(&template["metadata"]["annotations"], &[POD_SPEC_HASH]);
     let hash = |template: &Value| template["metadata"]["annotations"][POD_SPEC_HASH].clone();
@@ -38,8 +142,6 @@ pub(crate) fn is_current(found: &Value, wanted: &Value) -> bool {
     };
     let (have_garage, want_garage) = (&have["spec"]["containers"][0], &want["spec"]["containers"][0]);
     found["spec"]["updateStrategy"]["type"] == "OnDelete"
-        && has_texts(&found["metadata"]["labels"], &wanted["metadata"]["labels"])
-        && has_texts(&found["metadata"]["annotations"], &wanted["metadata"]["annotations"])
         && same_map(Some(&have["metadata"]["labels"]), Some(&want["metadata"]["labels"]))
         && same_map(Some(&annotations(have)), Some(&annotations(want)))
         && same_map(Some(&have["spec"]["nodeSelector"]), Some(&want["spec"]["nodeSelector"]))
@@ -93,30 +195,35 @@ fn default_pull_policy(container: &Value) -> &'static str {
 
 /// Makes older Pods outdated once the user's labels or annotations change. A template that was never edited gets no hash, so
 /// an upgrade of the operator makes no member outdated.
-pub(crate) fn mark_edited_metadata(found: &Value, wanted: &mut Value) {
-    let of_user = |set: &Value| {
-        let metadata = &set["spec"]["template"]["metadata"];
-        let not_the_users = [
-            ACTIVATION_LABEL,
-            ACTIVATION_VALUE,
-            CLOSED_TO_CLIENTS,
-            CONFIG_HASH,
-            POD_EXTRAS_HASH,
-            POD_METADATA_HASH,
-            POD_SPEC_HASH,
-            "kubectl.kubernetes.io/restartedAt",
-        ];
-        json!([without(&metadata["labels"], &[]), without(&metadata["annotations"], &not_the_users)])
-    };
-    let next = of_user(wanted);
-    let hash = if of_user(found) == next {
+fn mark_edited_metadata(found: &Value, wanted: &mut Value, written: Option<&Written>) {
+    let next = users_metadata(wanted);
+    let hash = if written.is_some_and(|it| it.metadata == next) || users_metadata(found) == next {
         found["spec"]["template"]["metadata"]["annotations"][POD_METADATA_HASH].clone()
     } else {
-        h16(&next.to_string()).into()
+        next.into()
     };
     if !hash.is_null() {
         wanted["spec"]["template"]["metadata"]["annotations"][POD_METADATA_HASH] = hash;
     }
+}
+
+/// A digest of the labels and annotations in a workload's template, without the annotations that the operator maintains.
+fn users_metadata(workload: &Value) -> String {
+    let metadata = &workload["spec"]["template"]["metadata"];
+    let not_the_users = [
+        ACTIVATION_LABEL,
+        ACTIVATION_VALUE,
+        CLOSED_TO_CLIENTS,
+        CONFIG_HASH,
+        POD_EXTRAS_HASH,
+        POD_METADATA_HASH,
+        POD_SPEC_HASH,
+        "kubectl.kubernetes.io/restartedAt",
+    ];
+    let mut both =
+        json!([without(&metadata["labels"], &[]), without(&metadata["annotations"], &not_the_users)]);
+    both.sort_all_objects();
+    h16(&both.to_string())
 }
 
 fn without(map: &Value, keys: &[&str]) -> Value {

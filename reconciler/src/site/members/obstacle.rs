@@ -15,7 +15,7 @@ pub(crate) enum Cause {
     DeletedClaim,
     /// Garage may have deleted files that only its running process still has open.
     DeletedFiles,
-    /// Something that a new Pod needs is missing.
+    /// Something that a new Pod needs is missing, or the API server would refuse that Pod.
     Missing,
     /// The scheduling rules of a new Pod exclude its Node. Holding the member is a way to move it.
     Placement,

@@ -2,7 +2,7 @@
 
 use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE};
+use holdfast_crds::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE, TASK_FORMAT};
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde_json::{Value, json};
 
@@ -73,7 +73,7 @@ pub(super) fn add(spec: &mut Value, site: &Site, position: usize, mut container:
     }
     container["name"] = CHECK_DISKS.into();
     container["args"] = args.into();
-    container["env"] = json!([{ "name": "POD_NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } }]);
+    container["env"] = json!([{ "name": "POD_NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } }, { "name": TASK_FORMAT.0, "value": TASK_FORMAT.1 }]);
     container["volumeMounts"] = mounts.into();
     if let Some(inits) = spec["initContainers"].as_array_mut() {
         inits.insert(position, container);

@@ -54,6 +54,9 @@ const SWITCH_LAYOUT: &str = "holdfast-switch-layout";
 /// What root needs to replace a file in a directory of another owner, and to give it that owner.
 const FILE_CAPABILITIES: [&str; 2] = ["CHOWN", "DAC_OVERRIDE"];
 
+/// The settings that an init container takes from Garage's container. Those of the Pod apply to it anyway.
+const PROFILES: [&str; 2] = ["seccompProfile", "appArmorProfile"];
+
 /// What a backend decides about a Pod.
 pub(crate) struct Parts<'a> {
     /// The image of the `garage` container.
@@ -107,7 +110,7 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     })
 }
 
-/// Identifies Pods with an older configuration. The init container's image and added capabilities are excluded: they depend
+/// Identifies Pods with an older configuration. The init container's image, profiles and added capabilities are excluded: they depend
 /// on the operator's release, and upgrading the operator must not make a member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
@@ -119,6 +122,9 @@ fn hash(spec: &Value) -> String {
         if init["name"] == POSTPONE_LIFECYCLE {
             init["image"] = Value::Null;
             init["securityContext"]["capabilities"] = json!({ "drop": ["ALL"] });
+            if let Some(context) = init["securityContext"].as_object_mut() {
+                context.retain(|key, _| !PROFILES.contains(&key.as_str()));
+            }
         }
     }
     h16(&spec.to_string())
@@ -216,6 +222,9 @@ fn as_garage(template: &PodTemplate) -> Value {
     let mut context = Map::new();
     for key in ["runAsUser", "runAsGroup", "runAsNonRoot", "seLinuxOptions"] {
         put(&mut context, key, setting(key).cloned());
+    }
+    for key in PROFILES {
+        put(&mut context, key, of_container.and_then(|it| it.get(key)).cloned());
     }
     // Garage's image sets no user, but the operator's does. If root is forbidden, the user comes from an unknown image.
     if setting("runAsUser").is_none() && setting("runAsNonRoot") != Some(&Value::Bool(true)) {

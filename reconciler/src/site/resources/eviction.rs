@@ -5,10 +5,12 @@
 //! the budget even while the operator is down. A second budget protects the Pods without the label.
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::NodeId;
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, label};
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
+use kube::core::{Selector, SelectorExt as _};
 use serde_json::json;
 
 use super::objects;
@@ -86,6 +88,22 @@ fn add_label(pod: &Pod) -> Option<Action> {
     let patch = PatchBuilder::new().test(["metadata", "uid"], pod.uid());
     let patch = patch.add(["metadata", "labels", label::CAUGHT_UP], "true");
     (!pod.labels().contains_key(label::CAUGHT_UP)).then(|| pods::pod_patch(pod, patch))
+}
+
+/// A member on claims, other than this one, that no closed budget selects.
+pub(crate) fn unprotected(view: &KubernetesView, except: &MemberName) -> Option<MemberName> {
+    let live = || view.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let closed = view.disruption_budgets.values().filter_map(|budget| {
+        let spec = budget.spec.as_ref()?;
+        let selector = Selector::try_from(spec.selector.clone()?).ok()?;
+        let IntOrString::Int(fewest) = spec.min_available.as_ref()? else { return None };
+        let selected = live().filter(|pod| selector.matches(pod.labels())).count();
+        (usize::try_from(*fewest).ok()? >= selected).then_some(selector)
+    });
+    let closed: Vec<Selector> = closed.collect();
+    let open = live()
+        .filter(|pod| pods::garage_node(pod).is_some() && !closed.iter().any(|it| it.matches(pod.labels())));
+    open.filter_map(|pod| pods::member_of(pod)).find(|member| member != except)
 }
 
 /// Deletes the budgets that only a site with members on claims has.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::{ClusterId, annotation};
 use kube::ResourceExt as _;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::clients;
 use super::owners::{self, is_ours, stripped};
@@ -13,7 +13,7 @@ use super::secrets::{Ready, shared_config};
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::container_port;
-use crate::site::desired::compare::{covers, has_texts, same_map};
+use crate::site::desired::compare::{covers, has_texts, merge, same_map};
 use crate::site::desired::model::Site;
 use crate::site::problem::Problem;
 use crate::site::render::services;
@@ -130,17 +130,6 @@ pub(crate) fn reconcile(
         }
     }
     Some(Action::Update(stripped(wanted.kind, found)))
-}
-
-pub(crate) fn merge(found: &mut Value, map: &str, wanted: &Value) {
-    let Some(wanted) = wanted.as_object().filter(|map| !map.is_empty()) else { return };
-    let have = &mut found["metadata"][map];
-    if !have.is_object() {
-        *have = Value::Object(Map::new());
-    }
-    if let Some(have) = have.as_object_mut() {
-        have.extend(wanted.clone());
-    }
 }
 
 /// Deletes old revisions once no Pod mounts them and the rollout is complete.

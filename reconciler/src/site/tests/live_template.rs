@@ -294,6 +294,101 @@ fn keys_from_a_mutating_webhook_or_another_operators_hash_cause_no_write() {
     assert_eq!(world.plan().actions, []);
 }
 
+/// Reconciles as with an API server that applies a policy to each write of the DaemonSet. Returns the number of those writes.
+fn admit(world: &mut World, policy: impl Fn(&mut Value)) -> usize {
+    let mut writes = 0;
+    for _ in 0..5 {
+        for mut action in world.plan().actions {
+            if let Action::Update(set) = &mut action
+                && set.kind == Kind::DaemonSet
+            {
+                policy(&mut set.value["spec"]);
+                let is_changed = world.get(Kind::DaemonSet, SET).unwrap()["spec"] != set.value["spec"];
+                let generation = &mut set.value["metadata"]["generation"];
+                *generation = (generation.as_i64().unwrap_or(0) + i64::from(is_changed)).into();
+                writes += 1;
+            }
+            world.perform(&action);
+        }
+    }
+    writes
+}
+
+fn edit_template(world: &mut World, change: impl Fn(&mut Value)) {
+    world.edit(Kind::DaemonSet, SET, |set| {
+        change(&mut set["spec"]);
+        set["metadata"]["generation"] = (set["metadata"]["generation"].as_i64().unwrap_or(5) + 1).into();
+    });
+}
+
+#[test]
+fn what_a_policy_makes_of_the_template_is_current_and_a_later_edit_is_still_undone() {
+    let policies: [fn(&mut Value); 3] = [
+        |spec| spec["template"]["spec"]["imagePullSecrets"] = json!([{"name": "registry"}]),
+        |spec| spec["template"]["metadata"]["labels"]["team"] = "storage".into(),
+        |spec| {
+            spec["template"]["spec"]["containers"].as_array_mut().unwrap().insert(0, json!({"name": "proxy"}))
+        },
+    ];
+    for policy in policies {
+        let mut world = site(&json!({}));
+        edit_template(&mut world, policy);
+        let admitted = template(&world);
+        assert!(admit(&mut world, policy) <= 2);
+        assert_eq!((template(&world), outdated(&world)), (admitted.clone(), 0));
+        edit_template(&mut world, |spec| spec["template"]["spec"]["priorityClassName"] = "by-hand".into());
+        assert_eq!((admit(&mut world, policy), template(&world)), (1, admitted));
+    }
+}
+
+#[test]
+fn a_policy_that_removes_a_guard_is_named_until_it_is_gone() {
+    let policy = |spec: &mut Value| spec["template"]["spec"]["schedulingGates"] = json!([]);
+    let mut world = site(&json!({}));
+    edit_template(&mut world, policy);
+    admit(&mut world, policy);
+    let message = world.plan().condition.unwrap().message;
+    assert!(
+        message.contains("an admission policy changes") && message.contains("schedulingGates"),
+        "{message}"
+    );
+    assert_eq!((admit(&mut world, |_| ()), outdated(&world)), (1, 0));
+}
+
+#[test]
+fn a_pod_whose_annotations_a_policy_has_replaced_is_current_until_the_template_changes() {
+    let mut world = site(&json!({}));
+    let revise = |world: &mut World, revision: &str| {
+        world.edit(Kind::DaemonSet, SET, |set| {
+            set["metadata"]["annotations"]["deprecated.daemonset.template.generation"] = revision.into()
+        });
+    };
+    let name = world.of(Kind::Pod)[0]["metadata"]["name"].as_str().unwrap().to_owned();
+    world.edit(Kind::Pod, &name, |pod| {
+        pod["metadata"]["annotations"] = json!({"owner": "storage"});
+        pod["metadata"]["labels"]["pod-template-generation"] = "2".into();
+    });
+    for (revision, expected) in [("2", 0), ("3", 1)] {
+        revise(&mut world, revision);
+        assert_eq!(outdated(&world), expected);
+    }
+}
+
+#[test]
+fn the_init_containers_get_the_profiles_of_garage_and_no_pod_is_outdated_by_that() {
+    let mut world = site(&json!({}));
+    world.settings.own_image = Some("operator:1".to_owned());
+    let context =
+        json!({"seccompProfile": {"type": "RuntimeDefault"}, "appArmorProfile": {"type": "RuntimeDefault"}});
+    set_template(&mut world, &json!({"containerSecurityContext": context}));
+    let template = template(&world);
+    // What the releases without the profiles computed for this spec.
+    assert_eq!(template["metadata"]["annotations"]["garage.rajsingh.info/pod-spec-hash"], "05f6cc6f7c8839a7");
+    for (init, profile) in [(0, "seccompProfile"), (1, "seccompProfile"), (1, "appArmorProfile")] {
+        assert_eq!(template["spec"]["initContainers"][init]["securityContext"][profile], context[profile]);
+    }
+}
+
 #[test]
 fn the_service_reaches_old_and_new_pods_while_a_port_changes() {
     let mut world = site(&json!({}));

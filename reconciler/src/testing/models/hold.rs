@@ -296,6 +296,7 @@ impl Hold {
             is_back: no(world.up, "down"),
             other_identity: None,
             other_serves: false,
+            evictions_blocked: Ok(()),
             has_clients: false,
         }
     }

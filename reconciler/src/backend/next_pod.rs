@@ -1,0 +1,73 @@
+//! The Pod that Kubernetes would create next for a running member, to ask the API server about it (N159).
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::ids::MemberName;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, Volume};
+use kube::ResourceExt as _;
+
+use super::scope::Scope;
+use crate::observe::KubernetesView;
+use crate::site::pods;
+
+/// The labels that a StatefulSet or a DaemonSet adds to those of its template.
+const OF_THE_CONTROLLER: [&str; 4] = [
+    "controller-revision-hash",
+    "pod-template-generation",
+    "statefulset.kubernetes.io/pod-name",
+    "apps.kubernetes.io/pod-index",
+];
+
+/// A running Pod and its successor.
+pub(crate) struct Succession<'a> {
+    pub(crate) running: &'a Pod,
+    /// It has the name of the running Pod, so the API server could not store it even without a dry run.
+    pub(crate) next: Pod,
+}
+
+/// The key in [`KubernetesView::refused_pods`] for the next Pod of a member.
+pub(super) fn key(member: &MemberName) -> String {
+    format!("Next/{}", Scope::of(member))
+}
+
+/// One succession for each workload with a running member, by its key.
+pub(crate) fn successions(view: &KubernetesView) -> BTreeMap<String, Succession<'_>> {
+    let mut all = BTreeMap::new();
+    let running = view
+        .pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none() && pods::ran_on(pod).is_some());
+    for (member, running) in running.filter_map(|pod| Some((pods::member_of(pod)?, pod))) {
+        let key = key(&member);
+        if !all.contains_key(&key)
+            && let Some(next) = successor(view, &member, running)
+        {
+            all.insert(key, Succession { running, next });
+        }
+    }
+    all
+}
+
+fn successor(view: &KubernetesView, member: &MemberName, running: &Pod) -> Option<Pod> {
+    let template = Scope::of(member).whole_template(view)?.clone();
+    let (mut metadata, mut spec) = (template.metadata.unwrap_or_default(), template.spec?);
+    let name = running.name_any();
+    let added = running.labels().iter().filter(|(key, _)| OF_THE_CONTROLLER.contains(&key.as_str()));
+    metadata.labels.get_or_insert_default().extend(added.map(|(key, value)| (key.clone(), value.clone())));
+    metadata.owner_references.clone_from(&running.metadata.owner_references);
+    // Setting it can need a permission on the owner.
+    metadata.owner_references.iter_mut().flatten().for_each(|owner| owner.block_owner_deletion = None);
+    if let Some(set) = member.garage_node().and_then(|name| view.stateful_sets.get(name)?.spec.as_ref()) {
+        spec.hostname = Some(name.clone());
+        spec.subdomain.clone_from(&set.service_name);
+        let volumes = spec.volumes.get_or_insert_default();
+        for volume in set.volume_claim_templates.iter().flatten().map(kube::ResourceExt::name_any) {
+            let claim =
+                PersistentVolumeClaimVolumeSource { claim_name: format!("{volume}-{name}"), read_only: None };
+            volumes.retain(|other| other.name != volume);
+            volumes.push(Volume { name: volume, persistent_volume_claim: Some(claim), ..Volume::default() });
+        }
+    }
+    metadata.name = Some(name);
+    Some(Pod { metadata, spec: Some(spec), status: None })
+}
