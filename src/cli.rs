@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::commands::{check_disks, choose_engine, convert, lint, postpone, switch_layout};
+use crate::commands::{check_disks, choose_engine, convert, disk_task, lint, postpone, switch_layout};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
@@ -46,6 +46,9 @@ pub enum Command {
     /// Refuse a disk on which Garage would harm the site. Runs as an init container.
     #[command(hide = true)]
     CheckDisks(check_disks::Args),
+    /// Check or change the disks of a stopped member. Runs in the Pods that the plugin starts.
+    #[command(hide = true, name = crate::disk_task::COMMAND)]
+    DiskTask(disk_task::Args),
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]
     PostponeLifecycle(postpone::Args),
@@ -129,9 +132,9 @@ pub struct ServeArgs {
     /// CustomResourceDefinition whose conversion stanza gets the CA bundle (self-signed) [default: none]
     #[arg(long, env = "HOLDFAST_INJECT_CRD")]
     pub inject_crd: Option<String>,
-    /// The cluster's DNS domain, for the addresses in status.endpoints.
-    #[arg(long, env = "HOLDFAST_CLUSTER_DOMAIN", default_value = "cluster.local")]
-    pub cluster_domain: String,
+    /// The cluster's DNS domain, for the addresses in status.endpoints and in Secrets [default: that of this Pod, or cluster.local]
+    #[arg(long, env = "HOLDFAST_CLUSTER_DOMAIN")]
+    pub cluster_domain: Option<String>,
     /// Log level: error, warn, info, debug, trace, or a filter such as info,holdfast_reconciler=debug.
     #[arg(long, env = "HOLDFAST_LOG", default_value = "info")]
     pub log: String,

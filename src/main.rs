@@ -2,6 +2,9 @@
 
 mod cli;
 mod commands;
+mod disk_task;
+mod disks;
+mod domain;
 mod logging;
 mod metrics;
 mod proxy;
@@ -30,6 +33,7 @@ fn main() -> ExitCode {
         cli::Command::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::default()),
         cli::Command::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
         cli::Command::CheckDisks(args) => commands::check_disks::main(&args),
+        cli::Command::DiskTask(args) => commands::disk_task::main(&args),
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),
         cli::Command::SwitchLayout(args) => commands::switch_layout::main(&args),

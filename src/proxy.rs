@@ -3,9 +3,12 @@
 //!
 //! kube's proxy features are not used, because they compare `NO_PROXY` with the proxy instead of the destination.
 
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::Uri;
 use hyper::rt::{Read, Write};
-use hyper_rustls::HttpsConnectorBuilder;
+use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connection, HttpConnector};
@@ -13,6 +16,12 @@ use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioExecutor;
 use kube::client::{Body, ConfigExt as _};
 use kube::{Client, Config};
+use rustls::ClientConfig;
+use rustls::crypto::ring::sign::any_supported_type;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use secrecy::ExposeSecret;
 use tower::{BoxError, Service, ServiceBuilder};
 
 /// The client of a configuration. The error says what is wrong, in words.
@@ -20,9 +29,15 @@ pub fn client(mut config: Config) -> Result<Client, String> {
     let proxy = chosen(&config, |name| std::env::var(name).ok());
     let in_words = |error: &dyn std::fmt::Display| error.to_string();
     config.proxy_url = None;
-    let Some(proxy) = proxy else { return Client::try_from(config).map_err(|error| in_words(&error)) };
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
+    let Some(proxy) = proxy else {
+        let client = match Client::try_from(config.clone()) {
+            Err(error) if has_old_certificate(&error) => through(&config, connector),
+            client => client.map_err(BoxError::from),
+        };
+        return client.map_err(|error| in_words(&error));
+    };
     let to = proxy.uri().clone();
     let client = match to.scheme_str() {
         Some("socks5" | "socks5h") => {
@@ -54,14 +69,18 @@ fn tunnel<C>(proxy: &Intercept, connector: C) -> Tunnel<C> {
 }
 
 /// Builds kube's client for a configuration with a custom connector.
-fn through<C>(config: &Config, connector: C) -> kube::Result<Client>
+fn through<C>(config: &Config, connector: C) -> Result<Client, BoxError>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
     C::Response: Connection + Read + Write + Send + Unpin + 'static,
     C::Future: Send + 'static,
     C::Error: Into<BoxError>,
 {
-    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(connector)?);
+    let mut https = HttpsConnectorBuilder::new().with_tls_config(tls(config)?).https_or_http();
+    if let Some(name) = &config.tls_server_name {
+        https = https.with_server_name_resolver(FixedServerNameResolver::new(name.clone().try_into()?));
+    }
+    let mut connector = TimeoutConnector::new(https.enable_http1().wrap_connector(connector));
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_write_timeout(config.write_timeout);
@@ -74,6 +93,36 @@ where
         .map_err(BoxError::from)
         .service(http);
     Ok(Client::new(service, config.default_namespace.clone()))
+}
+
+/// Whether the client certificate has X.509 version 1, which rustls cannot compare with its key. The error has no type of its own.
+fn has_old_certificate(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::RustlsTls(cause) if cause.to_string().contains("UnsupportedCertVersion"))
+}
+
+/// The TLS settings. The API server accepts a client certificate of version 1, so that is presented without the comparison.
+fn tls(config: &Config) -> Result<ClientConfig, BoxError> {
+    match config.rustls_client_config() {
+        Err(error) if has_old_certificate(&error) => {}
+        settings => return Ok(settings?),
+    }
+    let pem = |data: Option<&str>, file: Option<String>| -> Result<Vec<u8>, BoxError> {
+        match (data, file) {
+            (Some(data), _) => Ok(BASE64_STANDARD.decode(data.split_whitespace().collect::<String>())?),
+            (None, Some(file)) => Ok(std::fs::read(file)?),
+            (None, None) => Err("the credential plugin returns a certificate of X.509 version 1; make it return one of version 3".into()),
+        }
+    };
+    let mut anonymous = config.clone();
+    let user = &mut anonymous.auth_info;
+    let chain = pem(user.client_certificate_data.take().as_deref(), user.client_certificate.take())?;
+    let key =
+        pem(user.client_key_data.take().as_ref().map(ExposeSecret::expose_secret), user.client_key.take())?;
+    let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<_, _>>()?;
+    let key = any_supported_type(&PrivateKeyDer::from_pem_slice(&key)?)?;
+    let mut settings = anonymous.rustls_client_config()?;
+    settings.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
+    Ok(settings)
 }
 
 /// The proxy to take. `config` has the kubeconfig's, else that of the environment.

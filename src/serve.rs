@@ -117,6 +117,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
 
     // Certificates.
     let slot = Arc::new(ArcSwapOption::empty());
+    let domain = crate::domain::choose(args.cluster_domain.as_deref(), &args.pod_namespace);
     let expiry = Expiry::default();
     let mut policy = Policy::default().with_leaf_lifetime(args.certs_leaf_lifetime);
     if args.unsafe_short_waits {
@@ -132,7 +133,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
                 client: client.clone(),
                 namespace: args.pod_namespace.clone(),
                 secret: args.certs_secret.clone(),
-                dns_names: dns_names(&args),
+                dns_names: dns_names(&args, &domain),
                 places: Places {
                     webhook_configuration: args.inject_webhook_configuration.clone(),
                     crd: args.inject_crd.clone(),
@@ -180,7 +181,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
     let settings = Settings {
         pools: site::Settings {
             manage: args.pools_manage,
-            cluster_domain: args.cluster_domain.clone(),
+            cluster_domain: domain.clone(),
             image_tag: args.garage_tag.clone(),
             own_image: args.image.clone().filter(|image| !image.is_empty()),
             ..site::Settings::default()
@@ -196,10 +197,8 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
     }
     let bucket_metrics = buckets::Metrics::register(&mut registry);
     if args.buckets_manage.unwrap_or(args.pools_manage) {
-        let settings = buckets::Settings {
-            namespaces: args.namespaces.clone(),
-            cluster_domain: args.cluster_domain.clone(),
-        };
+        let settings =
+            buckets::Settings { namespaces: args.namespaces.clone(), cluster_domain: domain.clone() };
         let run = buckets::run(context.clone(), settings, bucket_metrics);
         endless.push(parts.spawn(async move { Err(format!("buckets and keys: {}", run.await)) }));
     }
@@ -298,9 +297,9 @@ fn namespaces(args: &ServeArgs) -> impl Iterator<Item = Option<&str>> {
 }
 
 /// Names under which the API server may call the Service.
-fn dns_names(args: &ServeArgs) -> Vec<String> {
+fn dns_names(args: &ServeArgs, domain: &str) -> Vec<String> {
     let short = format!("{}.{}.svc", args.service, args.pod_namespace);
-    vec![short.clone(), format!("{short}.{}", args.cluster_domain)]
+    vec![short.clone(), format!("{short}.{domain}")]
 }
 
 /// Something that differs between two processes of the same Pod (a restarted container).
@@ -409,7 +408,7 @@ mod tests {
             let name = registry[at + key.len()..].split('"').next().unwrap();
             let name = format!("garage_holdfast_{}", name.trim_start_matches("garage_holdfast_"));
             if !names.iter().any(|known| known.starts_with(&name)) {
-                names.insert(if name.ends_with("observed") || name.ends_with("_seconds") {
+                names.insert(if ["observed", "_seconds", "_keys"].iter().any(|end| name.ends_with(end)) {
                     name
                 } else {
                     name + "_total"

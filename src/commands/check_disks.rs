@@ -13,22 +13,17 @@ use holdfast_crds::names::ClusterId;
 use holdfast_crds::start::{self, AUTHORITIES_FILE, Content, Disks, LIST_FILE, List, Memory, Place, Report};
 use holdfast_crds::status::Time;
 use jiff::Timestamp;
-use nix::fcntl::{FcntlArg, fcntl};
-use nix::libc;
 use serde::Deserialize;
 
 use super::postpone::TERMINATION_LOG;
 use super::switch_layout::{FILE as LAYOUT, MARKER};
+use crate::disks::read::{any, at, has, has_blocks, has_database, identity, if_present, is_open};
 
 /// What the check keeps in the metadata directory.
 const MEMORY: &str = "holdfast-start.json";
 /// The addresses that Garage dials when it starts, and where they are kept after a move.
 const PEERS: &str = "peer_list";
 const PEERS_ASIDE: &str = "peer_list.before-move";
-/// The database of each engine.
-const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];
-/// The files on which LMDB and SQLite hold a lock while a database is open.
-const LOCKED: [&str; 3] = ["db.lmdb/lock.mdb", "db.sqlite", "db.sqlite-shm"];
 
 /// Flags of `check-disks`.
 #[derive(Debug, clap::Args)]
@@ -111,19 +106,6 @@ fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<
     Ok(report)
 }
 
-fn at(path: &Path, error: &dyn std::fmt::Display) -> io::Error {
-    io::Error::other(format!("{}: {error}", path.display()))
-}
-
-/// `None` if the file does not exist. Any other error gets its path.
-fn if_present<T>(path: &Path, result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Ok(value) => Ok(Some(value)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(at(path, &error)),
-    }
-}
-
 fn read(args: &Args) -> io::Result<Disks> {
     let metadata = &args.metadata_dir;
     let (memory, layout) = (metadata.join(MEMORY), metadata.join(LAYOUT));
@@ -133,37 +115,16 @@ fn read(args: &Args) -> io::Result<Disks> {
         disks.memory = serde_json::from_slice(&text).map_err(|error| at(&memory, &error))?;
     }
     disks.roles = if_present(&layout, fs::read(&layout))?.and_then(|bytes| roles(&bytes)).unwrap_or_default();
-    let exists = |name: &str| metadata.join(name).try_exists().map_err(|error| at(metadata, &error));
-    disks.content = if any(LOCKED, |name| is_locked(&metadata.join(name)))? {
+    disks.content = if is_open(metadata)? {
         Content::OpenDatabase
-    } else if any(DATABASES.into_iter().chain([LAYOUT]), exists)? {
+    } else if has_database(metadata)? || has(metadata, LAYOUT)? {
         Content::Metadata
-    } else if any(&args.data_dirs, |directory| has_blocks(directory, 2))? {
+    } else if any(&args.data_dirs, |directory| has_blocks(directory))? {
         Content::OnlyBlocks
     } else {
         Content::Empty
     };
     Ok(disks)
-}
-
-fn any<T>(items: impl IntoIterator<Item = T>, test: impl Fn(T) -> io::Result<bool>) -> io::Result<bool> {
-    items.into_iter().map(test).find(|result| !matches!(result, Ok(false))).unwrap_or(Ok(false))
-}
-
-/// The identity is the public half of the key, which ends with it. Garage only writes the `.pub` file, but every user may read that.
-fn identity(metadata: &Path) -> io::Result<Option<NodeId>> {
-    let mut path = metadata.join("node_key");
-    let mut key = fs::read(&path);
-    if key.as_ref().is_err_and(|error| {
-        [io::ErrorKind::NotFound, io::ErrorKind::PermissionDenied].contains(&error.kind())
-    }) {
-        path.set_extension("pub");
-        key = fs::read(&path);
-    }
-    let public = |key: Vec<u8>| {
-        key.last_chunk().copied().map(NodeId::from_bytes).ok_or_else(|| at(&path, &"it is too short"))
-    };
-    if_present(&path, key)?.map(public).transpose()
 }
 
 /// The tags of each role in the current version. Garage ignores a layout that it cannot read, and so does the check.
@@ -189,36 +150,6 @@ fn roles(layout: &[u8]) -> Option<BTreeMap<NodeId, Vec<String>>> {
     Some(entries.filter_map(|(id, _, role)| Some((NodeId::from_bytes(id), role?.tags))).collect())
 }
 
-/// Whether a process holds a lock on any part of the file. Asking takes no lock.
-fn is_locked(path: &Path) -> io::Result<bool> {
-    let Some(file) = if_present(path, File::open(path))? else { return Ok(false) };
-    #[allow(
-        clippy::cast_possible_truncation,
-        clippy::unnecessary_cast,
-        reason = "the type of the constants depends on the system"
-    )]
-    let [write, unlocked] = [libc::F_WRLCK, libc::F_UNLCK].map(|kind| kind as libc::c_short);
-    let mut lock = libc::flock { l_type: write, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
-    fcntl(&file, FcntlArg::F_GETLK(&mut lock)).map_err(|error| at(path, &error))?;
-    Ok(lock.l_type != unlocked)
-}
-
-/// Garage keeps each block below two levels of directories whose names are two hexadecimal digits. The search ends at the first block.
-fn has_blocks(directory: &Path, levels: u8) -> io::Result<bool> {
-    any(fs::read_dir(directory).map_err(|error| at(directory, &error))?, |entry| {
-        let entry = entry.map_err(|error| at(directory, &error))?;
-        let name = entry.file_name();
-        let digits = name.as_encoded_bytes().iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
-        match levels.checked_sub(1) {
-            None => Ok(digits == 64),
-            Some(below) if digits == 2 && name.len() == 2 && entry.path().is_dir() => {
-                has_blocks(&entry.path(), below)
-            }
-            Some(_) => Ok(false),
-        }
-    })
-}
-
 /// Replaces the file atomically. The peers that were set aside are on the disk first.
 fn store(metadata: &Path, memory: &Memory) -> io::Result<()> {
     let (directory, next) = (File::open(metadata)?, metadata.join(MEMORY).with_extension("next"));
@@ -233,6 +164,8 @@ fn store(metadata: &Path, memory: &Memory) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use nix::fcntl::{FcntlArg, fcntl};
+    use nix::libc;
     use serde_json::json;
     use tempfile::TempDir;
 

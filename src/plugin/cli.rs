@@ -46,6 +46,24 @@ pub struct Target {
     /// Kubeconfig file [default: $KUBECONFIG, or ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
+    /// User or ServiceAccount to impersonate
+    #[arg(long = "as", global = true, value_name = "USER")]
+    pub as_user: Option<String>,
+    /// Group to impersonate (repeatable)
+    #[arg(long, global = true, value_name = "GROUP")]
+    pub as_group: Vec<String>,
+    /// UID to impersonate
+    #[arg(long, global = true, value_name = "UID")]
+    pub as_uid: Option<String>,
+}
+
+impl Target {
+    /// The flags of kubectl for the same impersonation, with their values.
+    pub fn impersonation(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let user = self.as_user.iter().map(|user| ("as", user));
+        user.chain(self.as_group.iter().map(|group| ("as-group", group)))
+            .chain(self.as_uid.iter().map(|uid| ("as-uid", uid)))
+    }
 }
 
 /// How the operator is found, to check that it is running.
@@ -236,9 +254,9 @@ pub enum Command {
         /// Which claims: all, metadata, data, or data-K for one of several data paths
         #[arg(long, value_name = "CLAIMS")]
         new: crate::backend::claims::Selection,
-        /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of busybox
-        #[arg(long, default_value = crate::helper_pod::IMAGE)]
-        image: String,
+        /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of BusyBox [default: the operator's image]
+        #[arg(long)]
+        image: Option<String>,
         /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
         yes: bool,
@@ -266,12 +284,12 @@ pub enum Command {
         /// Allow this directory of the pool to be on the system disk (repeatable)
         #[arg(long, value_name = "DIRECTORY")]
         allow_system_disk: Vec<String>,
-        /// Print a Job that runs the script, for a Node without a shell. Pipe it into `kubectl create -f -`
+        /// Print a Job that does the same, for a Node without a shell. Pipe it into `kubectl create -f -`
         #[arg(long)]
         job: bool,
-        /// Image of the Job. It must provide the tools of busybox
-        #[arg(long, default_value = crate::helper_pod::IMAGE, requires = "job")]
-        image: String,
+        /// Image of the Job. It must provide the tools of BusyBox [default: the operator's image]
+        #[arg(long, requires = "job")]
+        image: Option<String>,
     },
     /// Restore the metadata database of a held member from one of its snapshots
     ///

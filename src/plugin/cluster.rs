@@ -146,6 +146,15 @@ impl Cluster {
                 ))
             })?,
         };
+        let user = &mut config.auth_info;
+        user.impersonate = target.as_user.clone().filter(|name| !name.is_empty()).or(user.impersonate.take());
+        user.impersonate_uid = target.as_uid.clone().or(user.impersonate_uid.take());
+        if !target.as_group.is_empty() {
+            user.impersonate_groups = Some(target.as_group.clone());
+        }
+        if user.impersonate.is_none() && (target.as_uid.is_some() || !target.as_group.is_empty()) {
+            return Err(Failure::with(code::USAGE, "--as-group and --as-uid need a user; add --as"));
+        }
         config.connect_timeout = Some(Duration::from_secs(10));
         config.default_retry = false;
         // An empty value counts as unset, as in kubectl.

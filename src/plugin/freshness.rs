@@ -50,16 +50,27 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// For `wait`: a site that was read after its operator was checked. A check that cannot be made is a failure.
+    /// A site that was read after its operator was checked. A check that cannot be made is a failure.
     pub async fn site(&mut self, name: &str) -> Result<Site, Failure> {
+        self.site_or_advice(
+            name,
+            "Ask for the roles that 'Roles for users' in the manual lists for this command",
+        )
+        .await
+    }
+
+    /// The same for `wait`, which changes nothing and so can do without the check.
+    pub async fn site_to_wait_for(&mut self, name: &str) -> Result<Site, Failure> {
+        self.site_or_advice(name, "To wait without this check, use `kubectl holdfast wait --trust-status`")
+            .await
+    }
+
+    async fn site_or_advice(&mut self, name: &str, advice: &str) -> Result<Site, Failure> {
         let closed = |failure: Failure| {
             if failure.unavailable {
                 return failure;
             }
-            Failure::error(format!(
-                "{}. To wait without this check, use `kubectl holdfast wait --trust-status`",
-                unchecked(&failure)
-            ))
+            Failure::error(format!("{}. {advice}", unchecked(&failure)))
         };
         let api = self.api;
         let operator = self.operator(api.namespace()).await;

@@ -9,6 +9,11 @@ mod cli;
 mod cluster;
 mod content;
 mod diagnose;
+#[path = "../disk_task.rs"]
+mod disk_task;
+#[cfg(test)]
+#[path = "../disks/mod.rs"]
+mod disks;
 mod explain;
 mod factor;
 mod freshness;
@@ -212,11 +217,12 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             wait::after_request(&api, &cluster, Goal::Redundancy, &wait).await
         }
         Command::Disk { of, new, allow_system_disk, job, image } => {
-            let (site, image) = (api.site(&of.site(&api).await?).await?, job.then_some(image.as_str()));
+            let (site, image) =
+                (api.site(&of.site(&api).await?).await?, job.then(|| image.as_deref().unwrap_or_default()));
             print(&backend::disk_steps(&api, &site, of.member(), new, &allow_system_disk, image).await?)
         }
         Command::ReplaceClaims { of, new, image, yes, dry_run } => {
-            let options = backend::claims::Options { new, image, yes, dry_run };
+            let options = backend::claims::Options { new, image: image.unwrap_or_default(), yes, dry_run };
             Box::pin(backend::claims::replace(&api, &of.site(&api).await?, of.member(), &options)).await
         }
         Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,

@@ -53,7 +53,7 @@ pub async fn run(
     let mut screen = Screen::new();
     loop {
         let site = match &mut checker {
-            Some(checker) => Box::pin(checker.site(&name)).await,
+            Some(checker) => Box::pin(checker.site_to_wait_for(&name)).await,
             None => Box::pin(api.site(&name)).await,
         };
         let end = poll(&mut watch, &mut screen, site, started.elapsed());

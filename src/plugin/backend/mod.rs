@@ -17,7 +17,7 @@ use crate::machines::node_of;
 use crate::restore::Disk;
 use crate::{Failure, request};
 
-/// The script that prepares the disks of a held member or, with an image, the Job that does.
+/// The script that prepares the disks of a held member or, with an image, the Job that does. An empty image is the default one.
 pub async fn disk_steps(
     api: &Cluster,
     site: &Site,
@@ -28,7 +28,13 @@ pub async fn disk_steps(
 ) -> Result<String, Failure> {
     let member = request::member_named(site, word)?;
     match member.typed() {
-        MemberRef::Pool { .. } => disk::text(site, word, new, on_system_disk, image),
+        MemberRef::Pool { .. } => {
+            let helper = match image {
+                Some(image) => Some(disk::helper(api, site, &member, image).await?),
+                None => None,
+            };
+            disk::text(site, word, new, on_system_disk, helper.as_ref())
+        }
         MemberRef::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, image)).await,
     }
 }
@@ -41,7 +47,7 @@ pub async fn access(
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
     match member.typed() {
-        MemberRef::Pool { .. } => disk::access(site, member, image),
+        MemberRef::Pool { .. } => disk::access(site, member, &disk::helper(api, site, member, image).await?),
         MemberRef::Claims { .. } => Box::pin(claims::access(api, site, member, image)).await,
     }
 }

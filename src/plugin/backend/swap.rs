@@ -134,12 +134,25 @@ impl Swap<'_> {
         machine: Machine,
         image: &str,
     ) -> Result<Value, Failure> {
-        if let Some(identity) = self.in_place {
-            return aside::pod(site, self.member, identity, aside::Direction::Aside, image);
-        }
         match self.member.typed() {
-            MemberRef::Pool { .. } => disk::swap::check(site, self, image),
+            MemberRef::Pool { .. } => {
+                let helper = disk::helper(api, site, self.member, image).await?;
+                match self.in_place {
+                    Some(identity) => {
+                        aside::pod(site, self.member, identity, aside::Direction::Aside, &helper)
+                    }
+                    None => disk::swap::check(site, self, &helper),
+                }
+            }
             MemberRef::Claims { .. } => Box::pin(claims::fresh::check(api, site, self, machine, image)).await,
+        }
+    }
+
+    /// H50: the object for the new disks that the API server would refuse, and why.
+    pub async fn refusal(&self, api: &Cluster, site: &Site) -> Result<Option<String>, Failure> {
+        match self.member.typed() {
+            MemberRef::Pool { .. } => Ok(None),
+            MemberRef::Claims { .. } => Box::pin(claims::fresh::refusal(api, site, self)).await,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
+use holdfast_reconciler::admission::{self, Freed};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -14,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Cluster, Site};
+use super::{Cluster, DEADLINE, Site};
 use crate::Failure;
 use crate::backend;
 use crate::backend::claims::kept::{Inventory, Record};
@@ -44,6 +45,13 @@ impl Cluster {
     pub async fn create<K: Namespaced>(&self, object: &K) -> Result<K, Failure> {
         let params = PostParams { dry_run: false, field_manager: Some(HAND_FIELD_MANAGER.to_owned()) };
         self.call(&K::plural(&()), &object.name_any(), self.api::<K>().create(&params, object)).await
+    }
+
+    /// Why the API server would refuse to create an object once `freed` is gone. `None` also if its answer does not tell.
+    pub async fn refusal<K: Namespaced>(&self, object: &K, freed: Freed<'_>) -> Option<String> {
+        let params = PostParams { dry_run: true, field_manager: Some(HAND_FIELD_MANAGER.to_owned()) };
+        let answer = tokio::time::timeout(DEADLINE, self.api::<K>().create(&params, object)).await;
+        admission::refusal(&answer.ok()?.err()?, freed)
     }
 
     /// Deletes exactly this object, and with a `resource_version` only while it is unchanged.

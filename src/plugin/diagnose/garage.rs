@@ -70,6 +70,7 @@ pub(super) fn command(target: &Target, namespace: &str, pod: &str) -> Command {
     if let Some(file) = &target.kubeconfig {
         kubectl.arg("--kubeconfig").arg(file);
     }
+    kubectl.args(target.impersonation().map(|(flag, value)| format!("--{flag}={value}")));
     kubectl.args([pod, "--", "/garage"]);
     kubectl
 }

@@ -45,10 +45,17 @@ impl Tools {
         let file =
             flag("kubeconfig", target.kubeconfig.as_ref().map(|file| file.to_string_lossy()).as_deref());
         let context = target.context.as_deref();
-        Self {
-            kubectl: format!("{file}{}", flag("context", context)),
-            helm: format!("{file}{}", flag("kube-context", context)),
+        let (mut kubectl, mut helm) =
+            (file.clone() + &flag("context", context), file + &flag("kube-context", context));
+        for (name, value) in target.impersonation() {
+            kubectl += &flag(name, Some(value));
+            // Helm cannot impersonate a UID.
+            helm += &flag(
+                if name == "as" { "kube-as-user" } else { "kube-as-group" },
+                Some(value.as_str()).filter(|_| name != "as-uid"),
+            );
         }
+        Self { kubectl, helm }
     }
 
     pub fn kubectl(&self) -> String {
@@ -103,18 +110,46 @@ pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
         ));
     }
     if inventory.ours.is_empty() {
+        let domain = cluster_domain(inventory)
+            .map(|it| format!(" --set clusterDomain={}", word(it)))
+            .unwrap_or_default();
         steps.push(step(
             &format!(
                 "Install garage-holdfast. Replace CHART with the chart's location, and add your values. {FORCE_NOTE} New Garage Pods \
                  will run its image as an init container, so a site needs spec.imagePullSecrets if the image is private."
             ),
             vec![format!(
-                "helm{helm} install garage-holdfast CHART --namespace {DEFAULT_NAMESPACE} --create-namespace --take-ownership --wait {FORCE}"
+                "helm{helm} install garage-holdfast CHART --namespace {DEFAULT_NAMESPACE} --create-namespace --take-ownership{domain} --wait {FORCE}"
             )],
         ));
     }
     steps.extend(replace_bucket_crds(inventory, tools));
     steps
+}
+
+/// The DNS domain that garage-operator was given, unless it is the usual one. Once its Deployment is gone, the sites still show it.
+fn cluster_domain(inventory: &Inventory) -> Option<&str> {
+    let mut words = inventory
+        .previous
+        .iter()
+        .flat_map(containers)
+        .flat_map(|it| items(&it["args"]))
+        .filter_map(Value::as_str);
+    let mut of_flag = None;
+    while let Some(word) = words.next() {
+        let value =
+            if word == "--cluster-domain" { words.next() } else { word.strip_prefix("--cluster-domain=") };
+        of_flag = value.or(of_flag);
+    }
+    let of_sites = || {
+        inventory.clusters.iter().find_map(|cluster| {
+            let (_, rest) = cluster["status"]["endpoints"]["admin"]
+                .as_str()?
+                .split_once(&format!(".{}.svc.", namespace(cluster)))?;
+            rest.split(':').next()
+        })
+    };
+    of_flag.or_else(of_sites).filter(|domain| !domain.is_empty() && *domain != "cluster.local")
 }
 
 pub fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {

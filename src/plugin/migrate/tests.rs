@@ -229,6 +229,26 @@ fn printed_commands_reach_the_checked_cluster_and_quote_what_it_says() {
         report(&inventory, &Tools::new(&Target { context: Some("prod".to_owned()), ..Target::default() }));
     assert!(text.contains(r#"helm --kube-context prod uninstall "a'; b" "#), "{text}");
     assert!(text.contains("kubectl --context prod delete"), "{text}");
+    let (_, text) =
+        report(&inventory, &Tools::new(&Target { as_user: Some("ops".to_owned()), ..Target::default() }));
+    assert!(
+        text.contains("helm --kube-as-user ops uninstall") && text.contains("kubectl --as ops delete"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_custom_dns_domain_is_carried_over_also_when_the_other_operator_is_already_gone() {
+    let printed = |inventory: &Inventory| report(inventory, &Tools::default()).1;
+    assert!(!printed(&before()).contains("clusterDomain"));
+    for args in [json!(["--cluster-domain=k8s.example"]), json!(["--cluster-domain", "k8s.example"])] {
+        let mut inventory = before();
+        inventory.previous[0]["spec"]["template"]["spec"]["containers"] = json!([{"args": args}]);
+        assert!(printed(&inventory).contains(" --set clusterDomain=k8s.example "), "{}", printed(&inventory));
+    }
+    let mut inventory = Inventory { previous: Vec::new(), ..before() };
+    inventory.clusters[0]["status"]["endpoints"]["admin"] = json!("garage.garage.svc.k8s.example:3903");
+    assert!(printed(&inventory).contains(" --set clusterDomain=k8s.example "), "{}", printed(&inventory));
 }
 
 #[test]

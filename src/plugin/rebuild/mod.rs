@@ -58,7 +58,7 @@ pub struct Arguments {
     /// Keep waiting when an administrator must act, instead of exiting with code 3 after two minutes
     #[arg(long)]
     keep_waiting: bool,
-    /// Image of the Pod that works on the disks. It must provide the tools of busybox [default: busybox:1.37]
+    /// Image of the Pod that works on the disks. It must provide the tools of BusyBox [default: the operator's image]
     #[arg(long)]
     image: Option<String>,
     #[command(flatten)]

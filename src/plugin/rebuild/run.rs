@@ -49,7 +49,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         lease: arguments.operator.lease.clone(),
     };
     let checker = Checker::new(api, options.lease.clone());
-    let mut run = Run { api, cluster, token, options, checker, said: String::new() };
+    let mut run = Run { api, cluster, token, options, checker, said: String::new(), tried: None };
     let resume = format!("To resume, run `kubectl holdfast rebuild{}`", site.arguments());
     let end = tokio::select! {
         end = Box::pin(run.finish()) => end,
@@ -127,6 +127,8 @@ struct Run<'a> {
     checker: Checker<'a>,
     /// The last message that was printed.
     said: String,
+    /// The member for whose turn everything has been tried.
+    tried: Option<String>,
 }
 
 impl Run<'_> {
@@ -211,7 +213,7 @@ impl Run<'_> {
     }
 
     /// A site that has changed since it was read is evaluated again in the next round.
-    async fn begin(&self, site: &Site, turn: &Turn) -> Result<(), Failure> {
+    async fn begin(&mut self, site: &Site, turn: &Turn) -> Result<(), Failure> {
         let plan = turn::begin(site, turn, &self.options, now())?;
         let node = crate::request::find(site, &turn.member)?;
         if let Some(wanted) = wanted_volumes(&site.cluster, node, None) {
@@ -219,6 +221,12 @@ impl Run<'_> {
             let stays =
                 |why| Failure::with(code::ACT, format!("{} stays in service, because {why}", turn.member));
             supply.has_volumes(&wanted, turn.replaces_data).map_err(stays)?;
+        }
+        if self.tried.as_ref() != Some(&turn.member) {
+            Box::pin(turn::try_out(self.api, site, turn, &self.options, now())).await?;
+            self.tried = Some(turn.member.clone());
+            // That took time, so the site is read again.
+            return Ok(());
         }
         if !self.api.write(site, &plan, false, false).await? {
             sleep(POLL).await;

@@ -18,7 +18,7 @@ use crate::cluster::Site;
 use crate::machines::Machine;
 use crate::pending::{Asked, pending};
 use crate::request::{self, Plan};
-use crate::{Failure, code, content, helper_pod, verdict, writers};
+use crate::{Failure, code, content, verdict, writers};
 
 /// For this many seconds, the same command repeats the result of a finished replacement instead of beginning another. A proof that is
 /// older than this is repeated before the member is stopped.
@@ -148,7 +148,7 @@ pub fn plan(
         node: case::node_of(site, member).and_then(|node| node.parse().ok()),
         new: arguments.new.clone().unwrap_or(Selection::All),
         to_node: arguments.to_node.clone(),
-        image: arguments.image.clone().unwrap_or_else(|| helper_pod::IMAGE.to_owned()),
+        image: arguments.image.clone().unwrap_or_default(),
         on_system_disk: arguments.allow_system_disk.clone(),
         unverified: arguments.unverified,
         one_copy: has_one_copy(site),

@@ -16,6 +16,7 @@ mod start;
 #[cfg(test)]
 mod tests;
 mod text;
+mod trial;
 pub mod turn;
 mod view;
 
@@ -81,7 +82,7 @@ pub struct Arguments {
     /// Allow this directory of a pool to be on the system disk (repeatable)
     #[arg(long, value_name = "DIRECTORY")]
     allow_system_disk: Vec<String>,
-    /// Image of the Pod that checks the new disks. It must provide the tools of busybox [default: busybox:1.37]
+    /// Image of the Pod that checks the new disks. It must provide the tools of BusyBox [default: the operator's image]
     #[arg(long)]
     image: Option<String>,
     #[command(flatten)]

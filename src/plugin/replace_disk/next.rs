@@ -8,14 +8,14 @@ use holdfast_reconciler::content::Obstacle;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 
 use super::case::{self, Fault};
-use super::check::Check;
 use super::question::{Consent, Question};
 use super::record::{Record, Step, verified_at};
-use super::{begin, requests};
+use super::{begin, check, requests};
 use crate::backend::claims::kept::{self, has_one_copy};
 use crate::backend::swap::Disks;
 use crate::cli::Goal;
 use crate::cluster::Site;
+use crate::helper_pod::{State as Check, state};
 use crate::machines::{Machine, has_other_identity};
 use crate::notice::Reason as NoticeReason;
 use crate::pending::proof_is_pending;
@@ -415,7 +415,7 @@ impl Facts {
     /// H46: the member starts only on disks that a Pod has found empty.
     fn new_disks(&self, consent: Consent) -> Decision {
         let Self { site, record, disks, .. } = self;
-        let check = Check::of(self.pod.as_ref());
+        let check = check::state(self.pod.as_ref());
         let awaits_swap = record.pause && !record.swapped;
         if self.pod.is_some() && (awaits_swap || disks.is_deleting || check == Check::Absent) {
             return Ok(Next::Do(Action::RemovePod));
@@ -453,17 +453,22 @@ impl Facts {
                     "the Pod that checks the new disks is not scheduled: {why}"
                 )));
             }
-            Check::Starting(message) => return Ok(Next::Wait(message)),
+            Check::Starting | Check::Running => {
+                return Ok(Next::Wait(format!(
+                    "a Pod is checking the new disks; if that lasts, see `kubectl describe pod -n {} {}`",
+                    site.namespace(),
+                    check::name(record)
+                )));
+            }
             Check::NotStarted(why) => {
                 return Ok(Next::Attention(format!(
                     "the Pod that checks the new disks does not start: {why}"
                 )));
             }
             Check::NoImage(why) => {
-                return Ok(Next::Attention(format!(
-                    "the image {} cannot be pulled ({why}); name another image with busybox with --image",
-                    record.image
-                )));
+                return Ok(Next::Attention(
+                    self.pod.as_ref().map_or(why, |pod| state::no_image(pod, check::CONTAINER)),
+                ));
             }
             Check::Refused(why) => return Ok(Next::Do(Action::Reject(why))),
             Check::Failed(why) => return Ok(Next::Do(Action::Abandon(why))),
@@ -548,7 +553,7 @@ impl Facts {
 
     fn release(&self) -> Decision {
         let Self { site, record, .. } = self;
-        if self.pod.is_some() && Check::of(self.pod.as_ref()) != Check::Absent {
+        if self.pod.is_some() && check::state(self.pod.as_ref()) != Check::Absent {
             return Ok(Next::Do(Action::RemovePod));
         }
         if requests::is_held(site, record) {
@@ -601,7 +606,7 @@ impl Facts {
     /// H48.
     fn cancel(&self) -> Decision {
         let Self { site, record, .. } = self;
-        if self.pod.is_some() && Check::of(self.pod.as_ref()) != Check::Absent {
+        if self.pod.is_some() && check::state(self.pod.as_ref()) != Check::Absent {
             return Ok(Next::Do(Action::RemovePod));
         }
         if record.was_held || !requests::is_held(site, record) || !begin::is_same_hold(site, record) {

@@ -52,7 +52,7 @@ pub struct Record {
     #[serde(serialize_with = "as_text", deserialize_with = "selection")]
     pub new: Selection,
     pub to_node: Option<KubernetesNodeName>,
-    /// The image of the Pods that work on the disks.
+    /// The image of the Pods that work on the disks; empty for the default.
     pub image: String,
     pub on_system_disk: Vec<String>,
     /// An administrator has confirmed that the member is stopped without a proof.

@@ -10,14 +10,13 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::check::Check;
 use super::next::{self, Action, Facts, Next, next};
 use super::question::{Consent, Input, Question};
 use super::record::{Record, Step};
 use super::view::View;
 use super::{case, check, requests, text};
 use crate::backend::claims;
-use crate::backend::disk::aside;
+use crate::backend::disk::{self, aside};
 use crate::backend::swap::Disks;
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
@@ -254,10 +253,9 @@ impl Run<'_> {
             }
             Action::Abandon(why) => {
                 let why = format!(
-                    "the check of its new {}s could not run: {why}. Make sure that they are writable, and that the image {} has the tools \
-                     of busybox; --image selects another",
-                    swap.noun(),
-                    record.image
+                    "the check of its new {}s could not run: {why}. Make sure that they are writable, and that an image which you \
+                     name with --image has the tools of BusyBox",
+                    swap.noun()
                 );
                 return Box::pin(self.end_check(&why)).await;
             }
@@ -286,9 +284,11 @@ impl Run<'_> {
     async fn move_back(&self, site: &Site) -> Result<Flow, Failure> {
         let (record, name) = (&self.record, check::name(&self.record));
         helper_pod::remove(self.api, &name).await?;
-        let spec = aside::pod(site, &record.member, record.identity, aside::Direction::Back, &record.image)?;
-        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec});
-        if let Err(why) = Box::pin(helper_pod::run(self.api, pod, None)).await? {
+        disk::is_out(site, &record.member)?;
+        let helper = disk::helper(self.api, site, &record.member, &record.image).await?;
+        let spec = aside::pod(site, &record.member, record.identity, aside::Direction::Back, &helper)?;
+        let pod = helper_pod::spec::pod(&name, &spec)?;
+        if let Err(why) = Box::pin(helper_pod::run(self.api, &pod, helper_pod::DEADLINE)).await? {
             self.write_after(|_| Ok(requests::store(None))).await?;
             let what = format!(
                 "the turn is cancelled, but {} stays out of service, because its metadata could not be moved back: {why}. If its metadata \
@@ -314,7 +314,7 @@ impl Run<'_> {
 
     /// Replaces a Pod that has waited long for a Node. The scheduler may otherwise not try it again for five minutes.
     async fn reschedule(&mut self, facts: &Facts) -> Result<(), Failure> {
-        if !matches!(Check::of(facts.pod.as_ref()), Check::Unscheduled(_)) {
+        if !matches!(check::state(facts.pod.as_ref()), helper_pod::State::Unscheduled(_)) {
             self.unscheduled_since = None;
         } else if self.unscheduled_since.get_or_insert_with(Instant::now).elapsed() >= RESCHEDULE {
             self.unscheduled_since = None;

@@ -9,6 +9,7 @@ use super::case::{self, Fault};
 use super::question::{Consent, Input, Question};
 use super::record::{Record, Step};
 use super::run::{PATIENCE, POLL, Run, machine, now};
+use super::trial::Trial;
 use super::view::View;
 use super::{Arguments, begin, check, requests, text};
 use crate::backend::swap::Preview;
@@ -46,6 +47,11 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let begun = Instant::now();
     let (site, intent) = Box::pin(start.intent()).await?;
     Box::pin(start.show(&site, &intent)).await?;
+    let trial = Trial { api, site: &site, record: &intent.record, machine: intent.machine };
+    let needs_trial = intent.record.is_untouched() && (intent.is_new || arguments.image.is_some());
+    if needs_trial {
+        Box::pin(trial.ask_admission()).await?;
+    }
     if arguments.dry_run {
         if let Some(plan) = &intent.write {
             api.write(&site, plan, true, false).await?;
@@ -55,6 +61,9 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let limit = arguments.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
     let mut input = Input::new();
     let consent = confirm(&intent, arguments, &mut input).await?;
+    if needs_trial {
+        Box::pin(trial.run_image()).await?;
+    }
     let record = Box::pin(start.commit(site, intent)).await?;
 
     let Start { cluster, checker, .. } = start;

@@ -7,6 +7,7 @@ use super::case::{self, Fault};
 use super::question::{Consent, Input};
 use super::record::{Record, Step, verified_at};
 use super::run::Run;
+use super::trial::Trial;
 use super::view::View;
 use super::{Arguments, begin, requests};
 use crate::backend::claims::{METADATA, Selection, kept};
@@ -51,6 +52,25 @@ pub fn begun(site: &Site) -> Result<Option<Begun>, Failure> {
 
 /// U9: the write with which a turn begins, or why it cannot begin now.
 pub fn begin(site: &Site, turn: &Turn, options: &Options, now: Time) -> Result<Plan, Failure> {
+    begin::first_write(site, &plan(site, turn, options, now)?, now)
+}
+
+/// H50: tries what the turn will need.
+pub async fn try_out(
+    api: &Cluster,
+    site: &Site,
+    turn: &Turn,
+    options: &Options,
+    now: Time,
+) -> Result<(), Failure> {
+    let record = plan(site, turn, options, now)?;
+    let machine = Machine::of(record.node.as_ref().and_then(|node| site.machines.nodes.get(node.as_str())));
+    let trial = Trial { api, site, record: &record, machine };
+    Box::pin(trial.ask_admission()).await?;
+    Box::pin(trial.run_image()).await
+}
+
+fn plan(site: &Site, turn: &Turn, options: &Options, now: Time) -> Result<Record, Failure> {
     let refuse = |what: String| Err(Failure::with(code::ACT, what));
     let member = request::member_named(site, &turn.member)?;
     if let Some(other) = Record::of(&site.cluster)?.filter(|record| !record.is_over(&site.cluster)) {
@@ -79,7 +99,7 @@ pub fn begin(site: &Site, turn: &Turn, options: &Options, now: Time) -> Result<P
     }
     let is_recent = verified_at(&site.cluster).is_some_and(|at| now.seconds_since(at) <= REUSED_FOR);
     let first = if is_recent && kept::valid_proof(site).is_some() { Step::Hold } else { Step::Verify };
-    begin::first_write(site, &Record { is_rebuild: true, pause: false, first, step: first, ..planned }, now)
+    Ok(Record { is_rebuild: true, pause: false, first, step: first, ..planned })
 }
 
 impl Begun {

@@ -4,14 +4,20 @@ mod plan;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use holdfast_crds::ids::MemberName;
 use jiff::Timestamp;
-use serde_json::Value;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
 
 pub use self::plan::Disk;
 use crate::cluster::{Cluster, Site};
 use crate::operands::OfMember;
 use crate::{Failure, backend, code, helper_pod, print, request};
+
+/// Enough to copy a database of some hundred GiB on a slow disk.
+const LONGEST_COPY: Duration = Duration::from_secs(6 * 3600);
 
 /// The command line.
 #[derive(Debug, clap::Args)]
@@ -20,9 +26,9 @@ pub struct Arguments {
     of: OfMember,
     #[command(flatten)]
     choice: plan::Choice,
-    /// Image of the Pod that copies the snapshot. It must provide the tools of busybox
-    #[arg(long, default_value = helper_pod::IMAGE)]
-    image: String,
+    /// Image of the Pod that copies the snapshot. It must provide the tools of BusyBox [default: the operator's image]
+    #[arg(long)]
+    image: Option<String>,
     /// Do not prompt for confirmation
     #[arg(short = 'y', long)]
     yes: bool,
@@ -36,10 +42,11 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
             "The member goes back to its snapshot, and gets all later writes from the other nodes.",
         )?;
     }
-    helper_pod::remove(api, pod["metadata"]["name"].as_str().unwrap_or_default()).await?;
+    helper_pod::remove(api, &pod.name_any()).await?;
     // The question and the removal take time, in which the hold can end.
     let (site, member, pod) = Box::pin(read(api, arguments)).await?;
-    let console = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
+    let limit = if arguments.choice.dry_run { helper_pod::DEADLINE } else { LONGEST_COPY };
+    let console = Box::pin(helper_pod::run(api, &pod, limit)).await?.map_err(|why| {
         let what = if arguments.choice.dry_run {
             format!("the dry run for {member} failed")
         } else {
@@ -59,10 +66,11 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Reads the member, refuses unless it is held and its process has ended, and plans the Pod.
-async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Value), Failure> {
+async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Pod), Failure> {
     let site = api.site(&arguments.of.site(api).await?).await?;
     let member = request::member_named(&site, arguments.of.member())?;
-    let (spec, disks) = backend::access(api, &site, &member, &arguments.image).await?;
+    let (spec, disks) =
+        backend::access(api, &site, &member, arguments.image.as_deref().unwrap_or_default()).await?;
     let pod = plan::pod(&site, &member, spec, &disks, &arguments.choice, Timestamp::now())?;
     Ok((site, member, pod))
 }

@@ -7,13 +7,13 @@ use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::names::clean_path;
 use holdfast_crds::spec::DatabaseEngine;
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
-use crate::{Failure, backend, code};
+use crate::disk_task::{Restore, Task};
+use crate::{Failure, backend, code, helper_pod};
 
-const SCRIPT: &str = include_str!("restore.sh");
-const RESULT: &str = "/dev/termination-log";
 /// Garage removes the record of a deletion after this time. An older snapshot brings the object back.
 const TOMBSTONE_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
 /// Covers the start of the Pod, and clocks that differ by a few minutes.
@@ -67,7 +67,7 @@ pub fn pod(
     disks: &[Disk],
     choice: &Choice,
     now: Timestamp,
-) -> Result<Value, Failure> {
+) -> Result<Pod, Failure> {
     let directory = directory(site, member);
     let is_above = |disk: &&Disk| {
         directory.strip_prefix(&clean_path(&disk.mount)).is_some_and(|rest| rest.starts_with('/'))
@@ -92,51 +92,29 @@ pub fn pod(
         volume["name"] = name.into();
         volumes.push(volume);
     }
-    let words = command([METADATA_MOUNT, &directory, engine(site, member)?, RESULT], choice, now);
     spec["volumes"] = volumes.into();
-    let container = &mut spec["containers"][0];
-    // Kubernetes expands `$(NAME)` in a command, and turns `$$` into `$`.
-    container["command"] = words.iter().map(|word| word.replace('$', "$$")).collect();
-    container["volumeMounts"] = mounts.into();
-    container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
-    let metadata = json!({"name": pod_name(site, member), "namespace": site.namespace()});
-    Ok(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
+    spec["containers"][0]["volumeMounts"] = mounts.into();
+    helper_pod::assign(&mut spec, &task([METADATA_MOUNT, &directory, engine(site, member)?], choice, now));
+    helper_pod::spec::pod(&pod_name(site, member), &spec)
 }
 
-/// The script and its arguments. No text of a user becomes part of the script.
-pub(super) fn command(
-    [metadata, snapshots, engine, result]: [&str; 4],
-    choice: &Choice,
-    now: Timestamp,
-) -> Vec<String> {
-    let script: Vec<&str> = SCRIPT.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
-    let wanted = choice.snapshot.as_ref().map_or("", |name| &name.0);
-    let oldest = if choice.allow_old { String::new() } else { Name::of(now - TOMBSTONE_LIFETIME).0 };
-    let start_by = (now + START_WITHIN).as_second().to_string();
-    let action = if choice.dry_run { "list" } else { "restore" };
-    [
-        "sh",
-        "-c",
-        &script.join("\n"),
-        "restore",
-        metadata,
-        snapshots,
-        engine,
-        wanted,
-        &oldest,
-        &start_by,
-        action,
-        result,
-    ]
-    .map(str::to_owned)
-    .to_vec()
+pub(super) fn task([metadata, snapshots, engine]: [&str; 3], choice: &Choice, now: Timestamp) -> Task {
+    Task::Restore(Restore {
+        metadata: metadata.to_owned(),
+        snapshots: snapshots.to_owned(),
+        engine: engine.to_owned(),
+        wanted: choice.snapshot.clone().map(|name| name.0),
+        oldest: (!choice.allow_old).then(|| Name::of(now - TOMBSTONE_LIFETIME).0),
+        start_by: (now + START_WITHIN).as_second(),
+        dry_run: choice.dry_run,
+    })
 }
 
 /// On claims it is the name that `replace-claims` uses too, so that only one of them works on a member.
 fn pod_name(site: &Site, member: &MemberName) -> String {
     let node = site.members().find(|node| node.member().as_ref() == Some(member));
     let name = node.and_then(|node| node.metadata.name.clone());
-    crate::helper_pod::name(&name.unwrap_or_else(|| member.to_string().replace('/', "-")))
+    helper_pod::name(&name.unwrap_or_else(|| member.to_string().replace('/', "-")))
 }
 
 /// Where the member writes its snapshots. Garage runs in the root directory.

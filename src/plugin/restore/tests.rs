@@ -1,17 +1,17 @@
-//! The script runs on real files, with only busybox on its PATH where that is installed.
+//! Each case runs on real files, with the code of the operator's image and with the script.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use holdfast_crds::names::annotation::cluster as key;
 use jiff::SignedDuration;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::plan::{Choice, Name, command, pod};
+use super::plan::{Choice, Name, pod, task};
 use super::*;
+use crate::helper_pod::tests::{BOTH, Program};
 use crate::report::tests::{cluster, member, service};
 
 /// A snapshot's name, so many hours ago.
@@ -39,19 +39,17 @@ fn database(engine: &str, pages: u8, byte: u8) -> Vec<u8> {
 struct Member {
     folder: tempfile::TempDir,
     engine: &'static str,
+    program: Program,
 }
 
 impl Member {
-    fn new(engine: &'static str) -> Self {
-        let member = Self { folder: tempfile::tempdir().unwrap(), engine };
+    fn new(engine: &'static str, program: Program) -> Self {
+        let member = Self { folder: tempfile::tempdir().unwrap(), engine, program };
         write(&member.meta().join("node_key"), b"identity");
         write(&member.database(), b"damaged");
         if engine == "sqlite" {
             write(&member.meta().join("db.sqlite-wal"), b"log");
         }
-        let tools = member.folder.path().join("tools");
-        fs::create_dir(&tools).unwrap();
-        let _ = Command::new("busybox").args(["--install", "-s"]).arg(tools).status();
         member
     }
 
@@ -72,18 +70,12 @@ impl Member {
     }
 
     fn run_at(&self, choice: &Choice, now: Timestamp) -> Result<String, String> {
-        let paths = [self.meta(), self.snapshots(), self.folder.path().join("result")];
-        let [meta, snapshots, result] = paths.each_ref().map(|path| path.to_str().unwrap());
-        let words = command([meta, snapshots, self.engine, result], choice, now);
-        let path =
-            format!("{0}/first:{0}/tools:{1}", self.folder.path().display(), std::env::var("PATH").unwrap());
-        let output =
-            Command::new("/bin/sh").args(&words[1..]).env("PATH", path).current_dir(&self.folder).output();
-        let output = output.unwrap();
-        let console = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let paths = [self.meta(), self.snapshots()];
+        let [meta, snapshots] = paths.each_ref().map(|path| path.to_str().unwrap());
+        let result = self.program.run(&task([meta, snapshots, self.engine], choice, now), self.folder.path());
         assert_eq!(fs::read(self.meta().join("node_key")).unwrap(), b"identity");
         assert!(!self.folder.path().join("x").exists());
-        if output.status.success() { Ok(console) } else { Err(console) }
+        result
     }
 
     fn run(&self, choice: &Choice) -> Result<String, String> {
@@ -127,8 +119,10 @@ fn named(hours: i64) -> Choice {
 
 #[test]
 fn the_newest_complete_snapshot_is_restored_once_and_the_damaged_database_is_kept() {
-    for engine in ["lmdb", "sqlite"] {
-        let member = Member::new(engine);
+    for (engine, program) in
+        ["lmdb", "sqlite"].into_iter().flat_map(|engine| BOTH.map(|program| (engine, program)))
+    {
+        let member = Member::new(engine, program);
         member.refuses(&Choice::default(), "no complete");
         member.snapshot(8, &database(engine, 4, 1));
         member.snapshot(2, &database(engine, 4, 2));
@@ -147,38 +141,42 @@ fn the_newest_complete_snapshot_is_restored_once_and_the_damaged_database_is_kep
 
 #[test]
 fn a_snapshot_of_the_oldest_garage_is_restored() {
-    let member = Member::new("lmdb");
-    write(&member.snapshots().join(ago(1)).join("data.mdb"), &database("lmdb", 4, 1));
-    member.run(&Choice::default()).unwrap();
-    member.has(&database("lmdb", 4, 1));
+    for member in BOTH.map(|program| Member::new("lmdb", program)) {
+        write(&member.snapshots().join(ago(1)).join("data.mdb"), &database("lmdb", 4, 1));
+        member.run(&Choice::default()).unwrap();
+        member.has(&database("lmdb", 4, 1));
+    }
 }
 
 #[test]
 fn an_old_or_a_much_smaller_snapshot_is_restored_only_on_request() {
-    let member = Member::new("lmdb");
-    member.snapshot(25, &database("lmdb", 9, 1));
-    member.refuses(&Choice::default(), "older than 24 hours");
-    member.snapshot(1, &database("lmdb", 3, 2));
-    member.refuses(&Choice::default(), "less than half");
-    member.refuses(&named(25), "--allow-old");
-    member.run(&Choice { allow_old: true, ..named(25) }).unwrap();
-    member.has(&database("lmdb", 9, 1));
+    for member in BOTH.map(|program| Member::new("lmdb", program)) {
+        member.snapshot(25, &database("lmdb", 9, 1));
+        member.refuses(&Choice::default(), "older than 24 hours");
+        member.snapshot(1, &database("lmdb", 3, 2));
+        member.refuses(&Choice::default(), "less than half");
+        member.refuses(&named(25), "--allow-old");
+        member.run(&Choice { allow_old: true, ..named(25) }).unwrap();
+        member.has(&database("lmdb", 9, 1));
+    }
 }
 
 #[test]
 fn a_pod_that_starts_late_changes_nothing() {
-    let member = Member::new("lmdb");
-    member.snapshot(2, &database("lmdb", 4, 1));
-    let console = member.run_at(&Choice::default(), Timestamp::now() - SignedDuration::from_hours(1));
-    assert!(console.unwrap_err().contains("too late"));
-    assert_eq!(fs::read(member.database()).unwrap(), b"damaged");
+    for member in BOTH.map(|program| Member::new("lmdb", program)) {
+        member.snapshot(2, &database("lmdb", 4, 1));
+        let console = member.run_at(&Choice::default(), Timestamp::now() - SignedDuration::from_hours(1));
+        assert!(console.unwrap_err().contains("too late"));
+        assert_eq!(fs::read(member.database()).unwrap(), b"damaged");
+    }
 }
 
 #[test]
 fn a_restore_that_is_interrupted_at_any_move_ends_the_same_when_it_is_repeated() {
     for (engine, moves) in [("lmdb", 3), ("sqlite", 4)] {
-        for allowed in 0..moves {
-            let member = Member::new(engine);
+        for (allowed, program) in (0..moves).flat_map(|allowed| BOTH.map(|program| (allowed, program))) {
+            // Both make the same moves in the same order.
+            let mut member = Member::new(engine, Program::Script);
             member.snapshot(1, &database(engine, 4, 1));
             let failing = member.folder.path().join("first/mv");
             let script = format!(
@@ -188,6 +186,7 @@ fn a_restore_that_is_interrupted_at_any_move_ends_the_same_when_it_is_repeated()
             fs::set_permissions(&failing, fs::Permissions::from_mode(0o755)).unwrap();
             member.run(&Choice::default()).unwrap_err();
             fs::remove_file(failing).unwrap();
+            member.program = program;
             member.run(&Choice::default()).unwrap();
             member.has(&database(engine, 4, 1));
         }
@@ -213,8 +212,8 @@ fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
     storage.metadata_snapshots_dir = directory.map(str::to_owned);
     let site = Site::new(cluster, vec![member(1), member(2)]);
     let member_name = request::member_named(&site, "kn-2")?;
-    let (spec, disks) = crate::backend::disk::access(&site, &member_name, "busybox")?;
-    pod(&site, &member_name, spec, &disks, &Choice::default(), Timestamp::now())
+    let (spec, disks) = crate::backend::disk::access(&site, &member_name, &helper_pod::Helper::default())?;
+    pod(&site, &member_name, spec, &disks, &Choice::default(), Timestamp::now()).map(|pod| json!(pod))
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::placement::occupied_nodes;
+use holdfast_reconciler::admission::Freed;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
@@ -128,6 +129,20 @@ pub async fn check(
 ) -> Result<Value, Failure> {
     let member = Member::read(api, site, swap.member).await?;
     Ok(helper::check(&member.workload, &member.mounted, swap, &nodes(site, swap, machine), image))
+}
+
+/// H50: asks the API server whether it would admit each new claim in place of the old one. Returns its first refusal.
+pub async fn refusal(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Option<String>, Failure> {
+    let member = Member::read(api, site, swap.member).await?;
+    for mounted in member.selected(swap.new) {
+        let old: Option<PersistentVolumeClaim> = api.get(&mounted.claim).await?;
+        // A claim that the operator does not manage is created again as it is.
+        let Ok(new) = member.empty_claim(mounted, plan::Found::default()) else { continue };
+        if let Some(why) = api.refusal(&new, old.as_ref().map_or(Freed::Nothing, Freed::Claim)).await {
+            return Ok(Some(format!("the new claim {} ({why})", mounted.claim)));
+        }
+    }
+    Ok(None)
 }
 
 /// A volume that is not empty may be the storage of a kept volume or of another member. Deleting its claim must not erase that.

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::plan::{METADATA, Mounted};
 use crate::backend::disk::{self, New};
 use crate::backend::swap::Swap;
-use crate::helper_pod::{DEADLINE_SECONDS, name};
+use crate::helper_pod::spec::copy;
+use crate::helper_pod::{DEADLINE_SECONDS, Helper, assign};
 
 const MOUNT_PATH: &str = "/metadata";
 
@@ -21,37 +22,9 @@ pub enum Nodes<'a> {
     Except(Vec<&'a str>),
 }
 
-/// The Pod that `replace-claims` runs to remove `data_layout`.
-pub fn pod(workload: &StatefulSet, claim: &str, image: &str) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name(&workload.name_any()), "namespace": workload.namespace()},
-        "spec": spec(workload, claim, New::Data, image),
-    })
-}
-
-/// The Job that `disk --job` prints.
-pub fn job(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value {
-    json!({
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"generateName": "garage-disk-", "namespace": workload.namespace()},
-        "spec": {
-            "backoffLimit": 0,
-            "activeDeadlineSeconds": DEADLINE_SECONDS,
-            "ttlSecondsAfterFinished": 86400,
-            "template": {"spec": spec(workload, claim, new, image)},
-        },
-    })
-}
-
-/// It runs as Garage does, so it has the same access to the files and passes the same policies and quotas. The anti-affinity
-/// keeps it and Garage apart if the hold ends in the meantime.
+/// The spec of the Pod that changes the metadata claim. The anti-affinity keeps it and Garage apart if the hold ends in the meantime.
 pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value {
     let template = workload.spec.as_ref().and_then(|spec| spec.template.spec.clone()).unwrap_or_default();
-    let garage =
-        template.containers.iter().find(|container| container.name == "garage").cloned().unwrap_or_default();
     let cordon = json!({"key": "node.kubernetes.io/unschedulable", "operator": "Exists"});
     let tolerations: Vec<Value> =
         template.tolerations.iter().flatten().map(|one| json!(one)).chain([cordon]).collect();
@@ -59,28 +32,16 @@ pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value
         "topologyKey": "kubernetes.io/hostname",
         "labelSelector": {"matchLabels": {label::NODE: workload.name_any()}},
     });
-    let mut spec = json!({
-        "restartPolicy": "Never",
-        "automountServiceAccountToken": false,
-        "tolerations": tolerations,
-        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [member]}},
-        "volumes": [{"name": "metadata", "persistentVolumeClaim": {"claimName": claim}}],
-    });
-    let mut container = json!({
-        "name": "disk",
-        "image": image,
-        "command": ["sh", "-c", disk::on_metadata(new, MOUNT_PATH)],
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-        "volumeMounts": [{"name": "metadata", "mountPath": MOUNT_PATH}],
-    });
-    copy(&json!(garage), &mut container, &["securityContext", "resources"]);
-    copy(
-        &json!(template),
-        &mut spec,
-        &["securityContext", "serviceAccountName", "imagePullSecrets", "nodeSelector"],
-    );
-    copy(&json!(template.affinity), &mut spec["affinity"], &["nodeAffinity"]);
-    spec["containers"] = json!([container]);
+    let whole = json!(template);
+    let mut spec = Helper { template, image: image.to_owned() }.as_garage();
+    spec["tolerations"] = tolerations.into();
+    spec["affinity"] =
+        json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [member]}});
+    copy(&whole, &mut spec, &["nodeSelector"]);
+    copy(&whole["affinity"], &mut spec["affinity"], &["nodeAffinity"]);
+    spec["volumes"] = json!([{"name": "metadata", "persistentVolumeClaim": {"claimName": claim}}]);
+    spec["containers"][0]["volumeMounts"] = json!([{"name": "metadata", "mountPath": MOUNT_PATH}]);
+    assign(&mut spec, &disk::on_metadata(new, MOUNT_PATH));
     spec
 }
 
@@ -140,7 +101,9 @@ pub fn check(
         mounted.iter().map(|one| json!({"name": one.volume, "mountPath": path(one)})).collect();
     let metadata =
         mounted.iter().find(|one| one.volume == METADATA && !swap.new.includes(METADATA)).map(path);
-    container["command"] = json!(["sh", "-c", disk::require_unused(&new, metadata.as_deref())]);
+    assign(&mut spec, &disk::require_unused(&new, metadata.as_deref()));
+    // It counts from when the Pod has a Node, and covers attaching the volumes.
+    spec["activeDeadlineSeconds"] = json!(3 * DEADLINE_SECONDS);
     spec
 }
 
@@ -148,11 +111,5 @@ fn push(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(items) => items.push(item),
         None => *list = json!([item]),
-    }
-}
-
-fn copy(from: &Value, to: &mut Value, fields: &[&str]) {
-    for (field, value) in fields.iter().filter_map(|field| Some((field, from.get(field)?))) {
-        to[field] = value.clone();
     }
 }

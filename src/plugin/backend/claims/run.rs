@@ -1,7 +1,6 @@
 //! Reads the objects of a member on claims, and performs the steps of `replace-claims`.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::manifest::to_yaml;
@@ -26,7 +25,7 @@ use crate::{Failure, code, print, request};
 pub struct Options {
     /// Which claims.
     pub new: Selection,
-    /// The image of the Pod that edits the metadata.
+    /// The image of the Pod that edits the metadata; empty for the default.
     pub image: String,
     /// Do not ask for confirmation.
     pub yes: bool,
@@ -169,7 +168,10 @@ pub async fn disk_job(
     let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
     let metadata =
         held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
-    Ok(to_yaml(&helper::job(&held.member.workload, &metadata.claim, new, image)))
+    Ok(to_yaml(&helper_pod::spec::job(
+        site.namespace(),
+        &helper::spec(&held.member.workload, &metadata.claim, new, image),
+    )))
 }
 
 /// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.
@@ -293,14 +295,14 @@ async fn remove_data_layout(
     claim: &str,
     image: &str,
 ) -> Result<(), Failure> {
-    let limit = Duration::from_secs(helper_pod::DEADLINE_SECONDS.into());
-    let outcome = Box::pin(helper_pod::run(api, helper::pod(workload, claim, image), Some(limit))).await?;
+    let name = helper_pod::name(&workload.name_any());
+    let pod = helper_pod::spec::pod(&name, &helper::spec(workload, claim, New::Data, image))?;
+    let outcome = Box::pin(helper_pod::run(api, &pod, helper_pod::DEADLINE)).await?;
     outcome.map(drop).map_err(|why| {
         Failure::with(
             code::ACT,
             format!(
-                "Pod {} could not edit claim {}, so no claim was replaced: {why}. If the metadata is lost too, use --new all",
-                helper_pod::name(&workload.name_any()),
+                "Pod {name} could not edit claim {}, so no claim was replaced: {why}. If the metadata is lost too, use --new all",
                 Quoted(claim)
             ),
         )

@@ -276,10 +276,12 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
 
 #[test]
 fn the_pod_that_edits_the_metadata_runs_as_garage_and_is_no_member() {
-    let pod = helper::pod(&workload(0), "metadata-site-a-storage-1-0", "busybox");
-    assert_eq!(pod["spec"]["securityContext"]["runAsUser"], 1000);
-    assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], false);
-    assert!(pod["metadata"].get("labels").is_none());
+    let spec =
+        helper::spec(&workload(0), "metadata-site-a-storage-1-0", crate::backend::disk::New::Data, "busybox");
+    assert_eq!(spec["securityContext"]["runAsUser"], 1000);
+    assert_eq!(spec["containers"][0]["securityContext"]["allowPrivilegeEscalation"], false);
+    let labels = crate::helper_pod::spec::pod("p", &spec).unwrap().metadata.labels.unwrap();
+    assert!(!labels.keys().any(|key| key.contains("garage")), "{labels:?}");
 }
 
 #[test]
@@ -330,8 +332,8 @@ fn the_check_is_scheduled_as_garage_would_be() {
     let script = spec["containers"][0]["command"][2].as_str().unwrap();
     assert!(
         script.ends_with(
-            "}\nrequire_unused /volumes/data-0\nrequire_unused /volumes/data-1\nrequire_identity /volumes/metadata\n\
-             rm -f /volumes/metadata/data_layout"
+            "node=''\nrequire_unused /volumes/data-0\nrequire_unused /volumes/data-1\nrequire_stopped /volumes/metadata\n\
+             require_identity /volumes/metadata\nrm -f /volumes/metadata/data_layout\n"
         ),
         "{script}"
     );

@@ -4,10 +4,10 @@ use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{MemberName, NodeId};
 use serde_json::{Value, json};
 
+use crate::Failure;
 use crate::cluster::Site;
-use crate::{Failure, helper_pod};
-
-const SCRIPT: &str = include_str!("aside.sh");
+use crate::disk_task::{Aside, Task};
+use crate::helper_pod::{self, Helper};
 
 /// Where the files move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,13 +21,10 @@ pub fn directory(identity: NodeId) -> String {
     format!("before-rebuild-{}", identity.short())
 }
 
-/// The command that moves the files in the directory `metadata`.
-fn command(direction: Direction, metadata: &str, identity: NodeId) -> Vec<String> {
-    let script: Vec<&str> = SCRIPT.lines().filter(|line| !line.starts_with('#')).collect();
-    let action = if direction == Direction::Aside { "aside" } else { "back" };
-    ["sh", "-c", &script.join("\n"), "sh", action, metadata, &identity.to_string(), &directory(identity)]
-        .map(str::to_owned)
-        .into()
+/// The task that moves the files in the directory `metadata`.
+fn task(direction: Direction, metadata: &str, identity: NodeId) -> Task {
+    let files = Aside { metadata: metadata.to_owned(), identity, directory: directory(identity) };
+    if direction == Direction::Aside { Task::SetAside(files) } else { Task::PutBack(files) }
 }
 
 /// The spec of the Pod that does it. Its scheduling rules keep it apart from Garage (H21).
@@ -36,19 +33,17 @@ pub fn pod(
     member: &MemberName,
     identity: NodeId,
     direction: Direction,
-    image: &str,
+    helper: &Helper,
 ) -> Result<Value, Failure> {
-    let (mut spec, disks) = super::access(site, member, image)?;
+    let (mut spec, disks) = super::beside_no_garage(site, member, helper)?;
     let metadata = disks.into_iter().find(|disk| disk.mount == METADATA_MOUNT);
     let mut volume =
         metadata.ok_or_else(|| Failure::error(format!("{member} has no metadata directory")))?.source;
     volume["name"] = "metadata".into();
     spec["volumes"] = json!([volume]);
     spec["activeDeadlineSeconds"] = json!(helper_pod::DEADLINE_SECONDS);
-    let container = &mut spec["containers"][0];
-    container["command"] = json!(command(direction, METADATA_MOUNT, identity));
-    container["volumeMounts"] = json!([{"name": "metadata", "mountPath": METADATA_MOUNT}]);
-    container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
+    spec["containers"][0]["volumeMounts"] = json!([{"name": "metadata", "mountPath": METADATA_MOUNT}]);
+    helper_pod::assign(&mut spec, &task(direction, METADATA_MOUNT, identity));
     Ok(spec)
 }
 
@@ -57,9 +52,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use std::fs;
     use std::path::Path;
-    use std::process::Command;
 
     use super::*;
+    use crate::helper_pod::tests::{BOTH, Program};
 
     const OLD: [&str; 5] = [".garage-volume-id", "cluster_layout", "db.lmdb", "node_key", "node_key.pub"];
 
@@ -75,11 +70,11 @@ mod tests {
         folder
     }
 
-    fn run(direction: Direction, metadata: &Path) -> Result<(), String> {
-        let words = command(direction, metadata.to_str().unwrap(), identity());
-        assert!(!words[2].contains("$$"));
-        let done = Command::new(&words[0]).args(&words[1..]).output().unwrap();
-        if done.status.success() { Ok(()) } else { Err(String::from_utf8(done.stderr).unwrap()) }
+    fn run(program: Program, direction: Direction, metadata: &Path) -> Result<String, String> {
+        program.run(
+            &task(direction, metadata.to_str().unwrap(), identity()),
+            tempfile::tempdir().unwrap().path(),
+        )
     }
 
     fn names(folder: &Path) -> Vec<String> {
@@ -92,39 +87,47 @@ mod tests {
 
     #[test]
     fn the_metadata_moves_aside_and_back_however_often_that_is_interrupted() {
-        let folder = disk();
-        let (metadata, aside) = (folder.path(), folder.path().join(directory(identity())));
-        run(Direction::Back, metadata).unwrap();
-        for interrupted in [false, true] {
-            run(Direction::Aside, metadata).unwrap();
-            if interrupted {
-                fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
+        for program in BOTH {
+            let folder = disk();
+            let (metadata, aside) = (folder.path(), folder.path().join(directory(identity())));
+            run(program, Direction::Back, metadata).unwrap();
+            for interrupted in [false, true] {
+                run(program, Direction::Aside, metadata).unwrap();
+                if interrupted {
+                    fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
+                }
+                run(program, Direction::Aside, metadata).unwrap();
+                assert_eq!(names(metadata), [OLD[0].to_owned(), directory(identity())]);
+                assert_eq!(names(&aside), OLD[1..]);
+                if interrupted {
+                    fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
+                }
+                run(program, Direction::Back, metadata).unwrap();
+                assert_eq!(names(metadata), OLD);
             }
-            run(Direction::Aside, metadata).unwrap();
-            assert_eq!(names(metadata), [OLD[0].to_owned(), directory(identity())]);
-            assert_eq!(names(&aside), OLD[1..]);
-            if interrupted {
-                fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
-            }
-            run(Direction::Back, metadata).unwrap();
-            assert_eq!(names(metadata), OLD);
         }
     }
 
     #[test]
     fn the_files_of_another_identity_are_never_moved() {
-        let folder = disk();
-        let metadata = folder.path();
-        run(Direction::Aside, metadata).unwrap();
-        // Garage has started, and a Pod that was left waiting runs when it next stops.
-        for file in ["node_key", "node_key.pub"] {
-            fs::write(metadata.join(file), [0x0b; 32]).unwrap();
+        for program in BOTH {
+            let folder = disk();
+            let metadata = folder.path();
+            run(program, Direction::Aside, metadata).unwrap();
+            // Garage has started, and a Pod that was left waiting runs when it next stops.
+            for file in ["node_key", "node_key.pub"] {
+                fs::write(metadata.join(file), [0x0b; 32]).unwrap();
+            }
+            let before = names(metadata);
+            assert!(
+                run(program, Direction::Aside, metadata).unwrap_err().contains("does not have the identity")
+            );
+            assert!(run(program, Direction::Back, metadata).unwrap_err().contains("a new identity"));
+            assert_eq!(names(metadata), before);
+            let unmounted = tempfile::tempdir().unwrap();
+            assert!(
+                run(program, Direction::Aside, unmounted.path()).unwrap_err().contains("has no identity")
+            );
         }
-        let before = names(metadata);
-        assert!(run(Direction::Aside, metadata).unwrap_err().contains("does not have the identity"));
-        assert!(run(Direction::Back, metadata).unwrap_err().contains("a new identity"));
-        assert_eq!(names(metadata), before);
-        let unmounted = tempfile::tempdir().unwrap();
-        assert!(run(Direction::Aside, unmounted.path()).unwrap_err().contains("has no identity"));
     }
 }

@@ -1,23 +1,23 @@
-//! H21: the Job that runs the script on a machine without a shell.
+//! H21: the Pod that prepares the directories of a pool member.
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Value, json};
 
-use super::script::Work;
+use super::work::Work;
+use crate::disk_task::Task;
+use crate::helper_pod::{self, Helper};
 
 /// Where the container sees the Node's root directory, to tell the system's file systems from a mounted disk.
 const NODE_ROOT: &str = "/.node";
-/// Covers scheduling and the image pull too. A Job that has not ended keeps Garage's Pod off the Node.
-const DEADLINE_SECONDS: u32 = 300;
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-/// The Job. Its Node may be tainted and cordoned. The directories have the same paths as on the Node.
+/// The spec of the Pod. Its Node may be tainted and cordoned. The directories have the same paths as on the Node.
 ///
 /// The hold can end at any time after this is printed, so the Pod goes through the scheduler, which enforces a required
 /// anti-affinity in both directions: it places this Pod only while Garage's is not on the Node, and Garage's only after this one has
 /// ended.
-pub fn manifest(cluster: &ClusterId, member: &MemberName, work: &Work, image: &str) -> Value {
+pub fn spec(cluster: &ClusterId, member: &MemberName, work: &Work, helper: &Helper) -> Value {
     let mut mounts = vec![json!({"name": "node", "mountPath": NODE_ROOT, "readOnly": true})];
     let mut volumes = vec![json!({"name": "node", "hostPath": {"path": "/", "type": "Directory"}})];
     for (n, (directory, is_new)) in work.directories().enumerate() {
@@ -39,31 +39,14 @@ pub fn manifest(cluster: &ClusterId, member: &MemberName, work: &Work, image: &s
         "topologyKey": HOSTNAME,
         "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: member.pool.as_str()}},
     });
-    json!({
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"generateName": "garage-disk-", "namespace": cluster.namespace},
-        "spec": {
-            "backoffLimit": 0,
-            "activeDeadlineSeconds": DEADLINE_SECONDS,
-            "ttlSecondsAfterFinished": 86400,
-            "template": {"spec": {
-                "affinity": {
-                    "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [held_node]}},
-                    "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [garage]},
-                },
-                "restartPolicy": "Never",
-                "automountServiceAccountToken": false,
-                "tolerations": [{"operator": "Exists"}],
-                "containers": [{
-                    "name": "disk",
-                    "image": image,
-                    "command": ["sh", "-c", work.for_container(NODE_ROOT)],
-                    "securityContext": {"runAsUser": 0},
-                    "volumeMounts": mounts,
-                }],
-                "volumes": volumes,
-            }},
-        },
-    })
+    let mut spec = helper.as_root();
+    spec["affinity"] = json!({
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [held_node]}},
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [garage]},
+    });
+    spec["tolerations"] = json!([{"operator": "Exists"}]);
+    spec["volumes"] = volumes.into();
+    spec["containers"][0]["volumeMounts"] = mounts.into();
+    helper_pod::assign(&mut spec, &Task::Prepare { node: NODE_ROOT.to_owned(), steps: work.steps() });
+    spec
 }

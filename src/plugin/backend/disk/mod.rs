@@ -2,22 +2,25 @@
 
 pub mod aside;
 mod job;
-mod script;
 pub mod swap;
 #[cfg(test)]
 mod tests;
+mod work;
 
 use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::manifest::to_yaml;
-use holdfast_crds::names::{ClusterId, DiskLayout, clean_path};
+use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::v1beta2::NodeLocalPool;
+use k8s_openapi::api::apps::v1::DaemonSet;
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use self::script::Work;
-pub use self::script::{on_metadata, require_unused};
-use crate::cluster::Site;
+use self::work::Work;
+pub use self::work::{on_metadata, require_unused};
+use crate::cluster::{Cluster, Site};
+use crate::helper_pod::{self, Helper};
 use crate::pending::is_hold_requested;
 use crate::restore::Disk;
 use crate::{Failure, code, request};
@@ -33,21 +36,29 @@ pub enum New {
     Database,
 }
 
-/// The command, or the manifest of a Job that runs it with this image. `on_system_disk` lists the directories that need no disk of
+/// What the Pods on the disks of a pool member are derived from. Without its DaemonSet, they have no settings to take.
+pub async fn helper(api: &Cluster, site: &Site, member: &MemberName, image: &str) -> Result<Helper, Failure> {
+    let workload: Option<DaemonSet> =
+        api.get(&names::daemon_set_name(&site.cluster.name_any(), &member.pool)).await?;
+    let template = workload.and_then(|set| set.spec?.template.spec).unwrap_or_default();
+    Ok(Helper { template, image: image.to_owned() })
+}
+
+/// The command, or the manifest of a Job that does the same. `on_system_disk` lists the directories that need no disk of
 /// their own.
 pub fn text(
     site: &Site,
     member: &str,
     new: New,
     on_system_disk: &[String],
-    job: Option<&str>,
+    job: Option<&Helper>,
 ) -> Result<String, Failure> {
     let member_name = request::member_named(site, member)?;
     let (pool, layout) = held_disks(site, &member_name)?;
     let work = Work::new(pool, &layout, new, on_system_disk);
     check_directories(&work, &member_name, on_system_disk)?;
-    let Some(image) = job else { return Ok(work.command()) };
-    Ok(to_yaml(&job::manifest(&id(site)?, &member_name, &work, image)))
+    let Some(helper) = job else { return Ok(work.command()) };
+    Ok(to_yaml(&helper_pod::spec::job(site.namespace(), &job::spec(&id(site)?, &member_name, &work, helper))))
 }
 
 fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]) -> Result<(), Failure> {
@@ -72,16 +83,25 @@ fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]
 }
 
 /// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
-pub fn access(site: &Site, member: &MemberName, image: &str) -> Result<(Value, Vec<Disk>), Failure> {
-    let (pool, layout) = held_disks(site, member)?;
+pub fn access(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Failure> {
+    is_out(site, member)?;
+    beside_no_garage(site, member, helper)
+}
+
+/// The same for a member that may still be running.
+fn beside_no_garage(
+    site: &Site,
+    member: &MemberName,
+    helper: &Helper,
+) -> Result<(Value, Vec<Disk>), Failure> {
+    let (pool, layout) = declared_disks(site, member)?;
     let disk = |mount: &str, path: &str| Disk {
         mount: mount.to_owned(),
         source: json!({"hostPath": {"path": path, "type": "Directory"}}),
     };
     let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
     disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
-    let mut job = job::manifest(&id(site)?, member, &Work::new(pool, &layout, New::Database, &[]), image);
-    Ok((job["spec"]["template"]["spec"].take(), disks))
+    Ok((job::spec(&id(site)?, member, &Work::new(pool, &layout, New::Database, &[]), helper), disks))
 }
 
 fn id(site: &Site) -> Result<ClusterId, Failure> {
@@ -103,7 +123,7 @@ fn declared_disks<'a>(
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
-fn is_out(site: &Site, member: &MemberName) -> Result<(), Failure> {
+pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Failure> {
     let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(member));
     if service.is_some_and(|service: &NodeLocalService| service.phase == ServicePhase::OutOfService)
         && is_hold_requested(&site.cluster)

@@ -6,11 +6,12 @@ use holdfast_crds::v1beta2::NodeLocalPool;
 use holdfast_terminal::shell::quote;
 use serde_json::{Value, json};
 
-use super::script::Work;
+use super::work::Work;
 use super::{New, check_directories, declared_disks, id, is_out, job};
 use crate::backend::claims::{METADATA, Selection};
 use crate::backend::swap::{Disks, Preview, Swap};
 use crate::cluster::Site;
+use crate::helper_pod::Helper;
 use crate::machines::Machine;
 use crate::{Failure, code, helper_pod};
 
@@ -102,14 +103,14 @@ fn how_to_select(pool: &NodeLocalPool, node: &str) -> String {
 }
 
 /// The Pod of `disk --job`, which also refuses a selected directory that Garage has used before.
-pub fn check(site: &Site, swap: &Swap<'_>, image: &str) -> Result<Value, Failure> {
+pub fn check(site: &Site, swap: &Swap<'_>, helper: &Helper) -> Result<Value, Failure> {
     let (pool, layout) = declared_disks(site, swap.member)?;
     let new = if swap.new.includes(METADATA) { New::All } else { New::Data };
     let mut work = Work::new(pool, &layout, new, swap.on_system_disk);
     check_directories(&work, swap.member, swap.on_system_disk)?;
     work.unused = selected(pool, &layout, swap.new);
     let member = swap.successor().unwrap_or_else(|| swap.member.clone());
-    let mut spec = job::manifest(&id(site)?, &member, &work, image)["spec"]["template"]["spec"].take();
+    let mut spec = job::spec(&id(site)?, &member, &work, helper);
     // Garage's Pod stays off the Node until this one has ended.
     spec["activeDeadlineSeconds"] = json!(helper_pod::DEADLINE_SECONDS);
     Ok(spec)

@@ -10,6 +10,8 @@ use holdfast_crds::names::annotation::cluster as key;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::helper_pod::spec::tests::helper;
+use crate::helper_pod::tests::Program;
 use crate::report::tests::{cluster, member, service};
 
 const META: &str = "/srv/meta";
@@ -99,28 +101,48 @@ fn in_a_job(setup: &str, manifest: &str) -> Ran {
         writeln!(start, "{make} node{from}; mkdir -p container{to}; mount --rbind node{from} container{to}")
             .unwrap();
     }
-    start.push_str(
-        r#"path=$PATH
-        if command -v busybox >/dev/null; then path=/applets; mkdir container$path; chroot container busybox --install -s $path; fi
-        chroot container env PATH="$path" sh -c "$(cat text)""#,
-    );
-    on_a_node(setup, &start, &container["command"][2].as_str().unwrap().replace("$$", "$"))
+    let Some(task) = container["args"][1].as_str() else {
+        start.push_str(
+            r#"path=$PATH
+            if command -v busybox >/dev/null; then path=/applets; mkdir container$path; chroot container busybox --install -s $path; fi
+            chroot container env PATH="$path" sh -c "$(cat text)""#,
+        );
+        return on_a_node(setup, &start, &container["command"][2].as_str().unwrap().replace("$$", "$"));
+    };
+    let program = holdfast_terminal::shell::quote(std::env::current_exe().unwrap().to_str().unwrap());
+    write!(
+        start,
+        r#"touch container/program; mount --bind {program} container/program
+        chroot container env {TASK}="$(cat text)" /program new_disks_get_their_markers --nocapture"#
+    )
+    .unwrap();
+    on_a_node(setup, &start, &task.replace("$$", "$"))
 }
 
-/// The same work in a shell on the Node and in the Job.
-fn both(setup: &str, pool: &Value, new: New, on_system_disk: &[&str]) -> [Ran; 2] {
+/// With a task in this variable, the first test stands in for the operator's image: it runs that task and exits.
+const TASK: &str = "HOLDFAST_TEST_TASK";
+
+/// The same work in a shell on the Node, and in the Job with either image.
+fn each(setup: &str, pool: &Value, new: New, on_system_disk: &[&str]) -> [Ran; 3] {
     let allowed: Vec<String> = on_system_disk.iter().map(ToString::to_string).collect();
-    let printed = |job| text(&site_in("OutOfService", pool), "kn-2", new, &allowed, job).unwrap();
-    [in_a_shell(setup, &printed(None)), in_a_job(setup, &printed(Some("busybox")))]
+    let printed =
+        |job: Option<&Helper>| text(&site_in("OutOfService", pool), "kn-2", new, &allowed, job).unwrap();
+    let in_image = |image| in_a_job(setup, &printed(Some(&helper(image, &Value::Null))));
+    [in_a_shell(setup, &printed(None)), in_image("busybox"), in_image("")]
 }
 
 #[test]
 fn new_disks_get_their_markers_and_the_old_ones_none() {
+    if let Ok(task) = std::env::var(TASK) {
+        let result = Program::Own.run(&serde_json::from_str(&task).unwrap(), std::path::Path::new("/"));
+        println!("{}", result.as_ref().unwrap_or_else(|console| console));
+        std::process::exit(i32::from(result.is_err()));
+    }
     let disks = "disk /srv/meta; disk /srv/data";
-    for ran in both(disks, &pool(META, DATA), New::All, &[]) {
+    for ran in each(disks, &pool(META, DATA), New::All, &[]) {
         ran.left(&MARKERS);
     }
-    for ran in both(&format!("{disks}; touch node/srv/meta/node_key"), &pool(META, DATA), New::All, &[]) {
+    for ran in each(&format!("{disks}; touch node/srv/meta/node_key"), &pool(META, DATA), New::All, &[]) {
         ran.refused("still mounted", &["/srv/meta/node_key"]);
     }
 }
@@ -134,12 +156,12 @@ fn a_directory_without_a_disk_is_refused_and_nothing_is_changed() {
         // A mount point, but of the system disk.
         ("disk /srv/meta; mkdir node/srv/data node/other; mount --bind node/other node/srv/data", DATA),
     ] {
-        for ran in both(setup, &pool(META, DATA), New::All, &[]) {
+        for ran in each(setup, &pool(META, DATA), New::All, &[]) {
             ran.refused(&format!("No disk is mounted for {bare}: it is on the same file system as /."), &[]);
         }
     }
     let old = "disk /srv/meta; mkdir node/srv/data; touch node/srv/meta/data_layout node/srv/meta/node_key";
-    for ran in both(old, &pool(META, DATA), New::Data, &[]) {
+    for ran in each(old, &pool(META, DATA), New::Data, &[]) {
         ran.refused("--allow-system-disk /srv/data", &["/srv/meta/data_layout", "/srv/meta/node_key"]);
     }
 }
@@ -147,11 +169,11 @@ fn a_directory_without_a_disk_is_refused_and_nothing_is_changed() {
 #[test]
 fn a_separate_var_is_the_system_disk_too() {
     let pool = pool("/var/mnt/a/meta", "/var/mnt/a/data");
-    for ran in both("disk /var; mkdir -p node/var/mnt/a", &pool, New::All, &[]) {
+    for ran in each("disk /var; mkdir -p node/var/mnt/a", &pool, New::All, &[]) {
         ran.refused("same file system as /var.", &[]);
     }
     // The directories are below the mount point, and do not exist on the new file system.
-    for ran in both("disk /var; disk /var/mnt/a", &pool, New::All, &[]) {
+    for ran in each("disk /var; disk /var/mnt/a", &pool, New::All, &[]) {
         ran.left(&["/var/mnt/a/data/.garage-volume-id", "/var/mnt/a/meta/.garage-volume-id"]);
     }
 }
@@ -159,20 +181,20 @@ fn a_separate_var_is_the_system_disk_too() {
 #[test]
 fn a_mount_point_on_another_disk_is_recognized_by_fstab() {
     let fstab = r"printf '# x /srv/meta\n\nx / ext4\nx /srv ext4\nx /srv/dat ext4\nx /srv/data/ ext4 nofail' >node/etc/fstab";
-    for ran in both(&format!("{fstab}; disk /srv; mkdir node/srv/data"), &pool(META, DATA), New::All, &[]) {
+    for ran in each(&format!("{fstab}; disk /srv; mkdir node/srv/data"), &pool(META, DATA), New::All, &[]) {
         ran.refused("/etc/fstab lists /srv/data/, which is not mounted", &[]);
     }
-    for ran in both(&format!("{fstab}; disk /srv; disk /srv/data"), &pool(META, DATA), New::All, &[]) {
+    for ran in each(&format!("{fstab}; disk /srv; disk /srv/data"), &pool(META, DATA), New::All, &[]) {
         ran.left(&MARKERS);
     }
 }
 
 #[test]
 fn the_system_disk_is_allowed_only_for_the_directory_that_is_named() {
-    for ran in both("disk /srv/data", &pool(META, DATA), New::All, &["/srv/meta/"]) {
+    for ran in each("disk /srv/data", &pool(META, DATA), New::All, &["/srv/meta/"]) {
         ran.left(&MARKERS);
     }
-    for ran in both("", &pool(META, DATA), New::All, &[META]) {
+    for ran in each("", &pool(META, DATA), New::All, &[META]) {
         ran.refused("No disk is mounted for /srv/data", &[]);
     }
     let site = site_in("OutOfService", &pool(META, DATA));
@@ -182,11 +204,11 @@ fn the_system_disk_is_allowed_only_for_the_directory_that_is_named() {
 
 #[test]
 fn a_new_data_disk_is_marked_and_forgotten_about_and_the_identity_stays() {
-    for ran in both("disk /srv/data; mkdir node/srv/meta", &pool(META, DATA), New::Data, &[]) {
+    for ran in each("disk /srv/data; mkdir node/srv/meta", &pool(META, DATA), New::Data, &[]) {
         ran.refused("no identity", &[]);
     }
     let old = "disk /srv/data; mkdir node/srv/meta; touch node/srv/meta/data_layout node/srv/meta/node_key";
-    for ran in both(old, &pool(META, DATA), New::Data, &[]) {
+    for ran in each(old, &pool(META, DATA), New::Data, &[]) {
         ran.left(&[MARKERS[0], "/srv/meta/node_key"]);
     }
 }
@@ -195,12 +217,12 @@ fn a_new_data_disk_is_marked_and_forgotten_about_and_the_identity_stays() {
 fn a_damaged_database_is_put_aside_whatever_engine_made_it() {
     let old = "mkdir -p node/srv/meta node/srv/data; touch node/srv/meta/node_key";
     let database = format!("{old} node/srv/meta/db.sqlite node/srv/meta/db.sqlite-wal");
-    for ran in both(&database, &pool(META, DATA), New::Database, &[]) {
+    for ran in each(&database, &pool(META, DATA), New::Database, &[]) {
         let aside = ran.files[0].strip_suffix("/db.sqlite").unwrap();
         assert!(aside.starts_with("/srv/meta/damaged-") && ran.console.contains(aside), "{ran:#?}");
         ran.left(&[&format!("{aside}/db.sqlite"), &format!("{aside}/db.sqlite-wal"), "/srv/meta/node_key"]);
     }
-    for ran in both(old, &pool(META, DATA), New::Database, &[]) {
+    for ran in each(old, &pool(META, DATA), New::Database, &[]) {
         ran.refused("no database", &["/srv/meta/node_key"]);
     }
 }
@@ -208,7 +230,7 @@ fn a_damaged_database_is_put_aside_whatever_engine_made_it() {
 #[test]
 fn a_path_is_text_to_the_shell_and_to_kubernetes() {
     let pool = pool("/srv/it's $$HOME $(id)", "/srv/`id` *");
-    for ran in both("disk /srv", &pool, New::All, &[]) {
+    for ran in each("disk /srv", &pool, New::All, &[]) {
         ran.left(&["/srv/`id` */.garage-volume-id", "/srv/it's $$HOME $(id)/.garage-volume-id"]);
     }
 }
@@ -216,7 +238,7 @@ fn a_path_is_text_to_the_shell_and_to_kubernetes() {
 #[test]
 fn a_path_with_nul_gets_no_script() {
     let site = site_in("OutOfService", &pool(META, "/srv/da\0ta"));
-    for job in [None, Some("busybox")] {
+    for job in [None, Some(&Helper::default())] {
         let failure = text(&site, "kn-2", New::All, &[], job).unwrap_err();
         assert!(failure.what.contains(r#""/srv/da\0ta" contains a NUL"#), "{failure:?}");
     }
@@ -290,8 +312,10 @@ fn no_script_is_printed_for_a_member_that_may_run() {
 #[test]
 fn the_job_has_a_deadline_and_goes_through_the_scheduler() {
     let site = site_in("OutOfService", &pool(META, DATA));
-    let job: Value =
-        serde_norway::from_str(&text(&site, "kn-2", New::All, &[], Some("tools:1")).unwrap()).unwrap();
+    let job: Value = serde_norway::from_str(
+        &text(&site, "kn-2", New::All, &[], Some(&helper("tools:1", &Value::Null))).unwrap(),
+    )
+    .unwrap();
     assert_eq!(job["spec"]["activeDeadlineSeconds"], 300);
     let pod = &job["spec"]["template"]["spec"];
     assert_eq!((&pod["nodeName"], &pod["containers"][0]["image"]), (&Value::Null, &json!("tools:1")));
@@ -314,12 +338,18 @@ fn a_data_disk_that_garage_has_used_is_not_taken_for_a_new_one() {
         on_system_disk: &[],
         in_place: None,
     };
-    let job =
-        json!({"spec": {"template": {"spec": swap::check(&site, &data, "busybox").unwrap()}}}).to_string();
-    let metadata = "disk /srv/meta; disk /srv/data; touch node/srv/meta/node_key node/srv/meta/data_layout";
-    in_a_job(&format!("{metadata} node/srv/data/garage-marker"), &job).refused(
-        "/srv/data contains files of Garage",
-        &["/srv/data/garage-marker", "/srv/meta/data_layout", "/srv/meta/node_key"],
-    );
-    in_a_job(metadata, &job).left(&[MARKERS[0], "/srv/meta/node_key"]);
+    for image in ["busybox", ""] {
+        let job = helper_pod::spec::job(
+            "objects",
+            &swap::check(&site, &data, &helper(image, &Value::Null)).unwrap(),
+        )
+        .to_string();
+        let metadata =
+            "disk /srv/meta; disk /srv/data; touch node/srv/meta/node_key node/srv/meta/data_layout";
+        in_a_job(&format!("{metadata} node/srv/data/garage-marker"), &job).refused(
+            "/srv/data contains files of Garage",
+            &["/srv/data/garage-marker", "/srv/meta/data_layout", "/srv/meta/node_key"],
+        );
+        in_a_job(metadata, &job).left(&[MARKERS[0], "/srv/meta/node_key"]);
+    }
 }

@@ -180,7 +180,7 @@ fn the_stored_form_of_a_record_is_read() {
         "proofSeconds":null,"holdStartedAt":"2026-01-02T03:05:00Z","oldVolumes":{"data-n2-0":"old"}}"#;
     assert_eq!(
         serde_json::from_str::<Record>(text).unwrap(),
-        World::new(CLAIMS).replacing("", Step::NewDisks).record()
+        World::new(CLAIMS).replacing("--image busybox:1.37", Step::NewDisks).record()
     );
 }
 

@@ -1,20 +1,30 @@
 //! Runs a Pod that changes files on the disks of a held member, and removes it.
 
+pub mod script;
+pub mod spec;
+pub mod state;
+#[cfg(test)]
+pub mod tests;
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource, ResourceExt as _};
-use serde_json::Value;
 use tokio::time::Instant;
 
+use self::spec::CONTAINER;
+pub use self::spec::{Helper, assign};
+pub use self::state::State;
 use crate::cluster::{Cluster, Namespaced};
 use crate::{Failure, code};
 
-/// The default image. Any other must provide the same tools.
-pub const IMAGE: &str = "busybox:1.37";
 /// Covers scheduling, attaching the volume and the image pull.
 pub const DEADLINE_SECONDS: u32 = 300;
-const POLL: Duration = Duration::from_secs(1);
+/// The same as a duration.
+pub const DEADLINE: Duration = Duration::from_secs(DEADLINE_SECONDS as u64);
+/// For how long a pull may fail. The kubelet tries it three times by then.
+const PULL: Duration = Duration::from_secs(45);
+pub const POLL: Duration = Duration::from_secs(1);
 /// How long the deletion of an object is awaited.
 const DELETION: Duration = Duration::from_secs(120);
 
@@ -23,30 +33,30 @@ pub fn name(member: &str) -> String {
     format!("{member}-metadata-edit")
 }
 
-/// Returns the Pod's termination message, or why it did not succeed. Without a `limit`, only its start has a deadline.
-pub async fn run(
-    api: &Cluster,
-    pod: Value,
-    limit: Option<Duration>,
-) -> Result<Result<String, String>, Failure> {
-    let pod: Pod = serde_json::from_value(pod).map_err(|error| {
-        Failure::error(format!("the Pod that edits the metadata cannot be built: {error}"))
-    })?;
-    let name = api.create(&pod).await?.name_any();
+/// Returns the container's termination message, or why it did not succeed. `limit` applies once it runs.
+pub async fn run(api: &Cluster, pod: &Pod, limit: Duration) -> Result<Result<String, String>, Failure> {
+    let name = api.create(pod).await?.name_any();
     eprintln!("waiting for Pod {name}");
     let begun = Instant::now();
     let outcome = loop {
         let Some(pod) = api.get::<Pod>(&name).await? else { break Err("it was deleted".to_owned()) };
-        let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-        let limit =
-            if phase == Some("Running") { limit } else { Some(Duration::from_secs(DEADLINE_SECONDS.into())) };
-        if phase == Some("Succeeded") {
-            let mut containers =
-                pod.status.into_iter().filter_map(|status| status.container_statuses).flatten();
-            break Ok(containers.find_map(|it| it.state?.terminated?.message).unwrap_or_default());
-        }
-        if phase == Some("Failed") || limit.is_some_and(|limit| begun.elapsed() > limit) {
-            break Err(trouble(&pod));
+        let waited = begun.elapsed();
+        match State::of(Some(&pod), CONTAINER) {
+            State::Passed => {
+                break Ok(state::container(&pod, CONTAINER)
+                    .terminated
+                    .and_then(|end| end.message)
+                    .unwrap_or_default());
+            }
+            State::Absent => break Err("it was deleted".to_owned()),
+            State::Running if waited > limit => {
+                break Err(format!("it has not finished within {} s", limit.as_secs()));
+            }
+            State::Running => {}
+            State::NoImage(_) if waited > PULL => break Err(state::no_image(&pod, CONTAINER)),
+            State::Refused(_) | State::Failed(_) => break Err(state::trouble(&pod, CONTAINER)),
+            _ if waited > DEADLINE => break Err(state::trouble(&pod, CONTAINER)),
+            _ => {}
         }
         tokio::time::sleep(POLL).await;
     };
@@ -83,24 +93,4 @@ pub async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<
         tokio::time::sleep(POLL).await;
     }
     Ok(())
-}
-
-/// What a Pod's status says about why it has not succeeded.
-pub fn trouble(pod: &Pod) -> String {
-    let status = pod.status.clone().unwrap_or_default();
-    let state = status
-        .container_statuses
-        .into_iter()
-        .flatten()
-        .find_map(|container| container.state)
-        .unwrap_or_default();
-    let of_conditions = status.conditions.into_iter().flatten().find_map(|condition| condition.message);
-    let cause = state
-        .terminated
-        .and_then(|it| it.message)
-        .or_else(|| state.waiting?.message)
-        .or(status.message)
-        .or(of_conditions);
-    let cause = cause.unwrap_or_else(|| "its status gives no reason".to_owned());
-    cause.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
 }

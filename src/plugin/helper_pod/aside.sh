@@ -1,7 +1,6 @@
 # shellcheck shell=sh
-# Sets the metadata of a pool member aside for a rolling rebuild, or puts it back. aside.rs drops the comments. Needs only what busybox has.
+# Sets the metadata of a pool member aside for a rolling rebuild, or puts it back. script.rs drops the comments. Needs only what busybox has.
 # Arguments: `aside` or `back`, the metadata directory, the member's identity, and the name of the subdirectory.
-# Kubernetes rewrites two dollar signs in a row in a container's command, so they must not occur here.
 set -eu
 action=$1 meta=$2 identity=$3 aside=$2/$4
 refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit 1; }

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The script of `kubectl holdfast restore-snapshot`. plan.rs drops the comments. Needs only what busybox has.
+# The script of `kubectl holdfast restore-snapshot`. script.rs drops the comments. Needs only what busybox has.
 # Arguments: the metadata directory, the snapshot directory, the engine, a snapshot or nothing, the oldest name that may be
 # restored or nothing, the latest start in seconds since the epoch, `restore` or `list`, and the file for the result.
 set -eu

@@ -1,7 +1,6 @@
 # shellcheck shell=sh disable=SC2154,SC3013
 # The steps of `kubectl holdfast disk`. script.rs drops the comments, sets $node to the path at which the Node's root directory is
 # visible (empty on the Node itself), and appends the calls. Needs only what busybox has.
-# Kubernetes rewrites two dollar signs in a row in a container's command, so they must not occur here.
 set -eu
 refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit 1; }
 # A field of the mount that contains a directory: 1 is its ID, 3 its device. Unlike st_dev, the device is the same for all

@@ -1,0 +1,28 @@
+//! Reads and changes the files of Garage, in the Pods that run the operator's image.
+//!
+//! The scripts in `src/plugin/helper_pod` do the same tasks in other images. The plugin's tests run each case with both.
+
+mod aside;
+mod change;
+mod prepare;
+pub mod read;
+mod restore;
+
+use std::io;
+
+use jiff::Timestamp;
+
+use crate::disk_task::Task;
+
+/// Runs a task, and adds what the administrator should know to `lines`. Every check comes before the first change.
+pub fn run(task: &Task, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
+    match task {
+        Task::Nothing => Ok(()),
+        Task::Prepare { node, steps } => {
+            steps.iter().try_for_each(|step| prepare::run(step, node, now, lines))
+        }
+        Task::SetAside(files) => aside::set_aside(files),
+        Task::PutBack(files) => aside::put_back(files),
+        Task::Restore(restore) => restore::run(restore, now, lines),
+    }
+}

@@ -1,0 +1,84 @@
+//! Runs a task on real files in both of its forms.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use jiff::Timestamp;
+
+use super::script;
+use crate::disk_task::{Step, Task};
+
+/// What runs a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Program {
+    /// The code of the operator's image.
+    Own,
+    /// The script, with the tools of BusyBox first on its PATH where that is installed.
+    Script,
+}
+
+pub const BOTH: [Program; 2] = [Program::Own, Program::Script];
+
+impl Program {
+    /// Returns all that it printed. The script runs in `folder`, and prefers the programs in its subdirectory `first`.
+    pub fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
+        let (is_done, console) = if self == Self::Own {
+            let mut lines = Vec::new();
+            let result = crate::disks::run(task, Timestamp::now(), &mut lines);
+            lines.extend(result.as_ref().err().map(ToString::to_string));
+            (result.is_ok(), lines.join("\n"))
+        } else {
+            if fs::create_dir(folder.join("tools")).is_ok() {
+                let _ = Command::new("busybox").args(["--install", "-s"]).arg(folder.join("tools")).status();
+            }
+            let words = script::command(task, folder.join("result").to_str().unwrap());
+            let path = format!("{0}/first:{0}/tools:{1}", folder.display(), std::env::var("PATH").unwrap());
+            let output = Command::new("/bin/sh")
+                .args(&words[1..])
+                .env("PATH", path)
+                .current_dir(folder)
+                .output()
+                .unwrap();
+            (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        };
+        if is_done { Ok(console) } else { Err(console) }
+    }
+}
+
+fn on_directory(step: fn(String) -> Step, directory: &Path) -> Result<String, String> {
+    let steps = vec![step(directory.to_str().unwrap().to_owned())];
+    Program::Own.run(&Task::Prepare { node: String::new(), steps }, directory)
+}
+
+#[test]
+fn a_disk_with_blocks_or_a_database_is_not_new_even_without_its_marker() {
+    for file in [format!("0a/0b/{}.zst", "0".repeat(64)), "db.sqlite".to_owned()] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir_all(folder.path().join("0a/0b")).unwrap();
+        on_directory(Step::RequireUnused, folder.path()).unwrap();
+        fs::write(folder.path().join(file), "x").unwrap();
+        assert!(on_directory(Step::RequireUnused, folder.path()).unwrap_err().contains("not a new disk"));
+    }
+}
+
+/// A lock of an open file description conflicts with the process that holds it, too.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_database_that_is_open_in_another_container_is_not_touched() {
+    use nix::fcntl::{FcntlArg, fcntl};
+    use nix::libc;
+    let folder = tempfile::tempdir().unwrap();
+    let file = fs::File::create(folder.path().join("db.sqlite")).unwrap();
+    on_directory(Step::RequireStopped, folder.path()).unwrap();
+    let lock = libc::flock {
+        l_type: libc::F_WRLCK.try_into().unwrap(),
+        l_whence: 0,
+        l_start: 0,
+        l_len: 1,
+        l_pid: 0,
+    };
+    fcntl(&file, FcntlArg::F_OFD_SETLK(&lock)).unwrap();
+    assert!(on_directory(Step::RequireStopped, folder.path()).unwrap_err().contains("Garage is running"));
+}
