@@ -27,6 +27,21 @@ spec:
     # A drain waits until the member that was down last has caught up.
     podDisruptionBudget:
       enabled: true
+    # These settings meet the Pod Security level restricted.
+    securityContext:
+      runAsNonRoot: true
+      # Garage's image has no user. Remove these three lines if your cluster assigns one, as OpenShift does.
+      runAsUser: 65532
+      runAsGroup: 65532
+      fsGroup: 65532
+      # Otherwise, each start would change the group of every block file.
+      fsGroupChangePolicy: OnRootMismatch
+    containerSecurityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop: [ALL]
+      seccompProfile:
+        type: RuntimeDefault
     # Two members on one Node would fail together.
     affinity:
       podAntiAffinity:

@@ -39,6 +39,9 @@ members:
   # and keeps a member that was down from deleting data that was written in the meantime. Defaults to true. Set to
   # false if the storage Nodes cannot pull that image.
   postponeLifecycle: null
+  # Let the operator create the next Pod of each member as a dry run, so that it stops no member whose Pod would be
+  # refused. Set to false if a policy lets only Kubernetes' controllers create Pods. This value is not in pools.
+  dryRunPods: true
 
 # The older name of members. If a value is set in both, members takes precedence.
 pools:
@@ -127,8 +130,19 @@ tests:
   # Must contain kubectl and a shell.
   image: docker.io/alpine/kubectl:1.34.2
 
-# The DNS domain of the Kubernetes cluster.
-clusterDomain: cluster.local
+# The DNS domain of the Kubernetes cluster. If empty, the operator detects it.
+clusterDomain: ""
+
+# ClusterRoles that you can bind to users. They grant nothing until you do.
+userRoles:
+  enabled: false
+  # Let everyone with the role admin or edit manage the buckets and keys of their namespace. In the namespace of a
+  # site, that reaches every bucket of the site.
+  aggregateBuckets: false
+
+# Added to the security context of the chart's Pods, which run as non-root with the default seccomp profile. The
+# user is that of the image, 65532, unless the cluster assigns one.
+podSecurityContext: {}
 
 serviceAccount:
   annotations: {}

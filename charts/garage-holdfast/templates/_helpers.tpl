@@ -65,3 +65,10 @@ matchExpressions:
 {{- $keys := (first .).Files.Get $path | required (printf "the chart is incomplete: %s is missing" $path) | fromYamlArray -}}
 ['{{ join "', '" $keys }}']
 {{- end -}}
+
+{{- /* The security context of the chart's Pods. It names no user, so that of the image or the one that the cluster assigns applies. */}}
+{{- define "holdfast.podSecurityContext" -}}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- range $key, $value := .Values.podSecurityContext -}}{{- $_ := set $context $key $value -}}{{- end -}}
+{{- toYaml $context -}}
+{{- end -}}

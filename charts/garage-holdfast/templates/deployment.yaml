@@ -34,12 +34,7 @@ spec:
       {{- end }}
       # Covers the drain (10 s) and the requests that are still in flight after it.
       terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      securityContext: {{- include "holdfast.podSecurityContext" . | nindent 8 }}
       containers:
         - name: garage-holdfast
           image: {{ include "holdfast.image" . }}
@@ -69,7 +64,9 @@ spec:
             {{- range .Values.watch.namespaces }}
             - --namespace={{ . }}
             {{- end }}
-            - --cluster-domain={{ .Values.clusterDomain }}
+            {{- with .Values.clusterDomain }}
+            - --cluster-domain={{ . }}
+            {{- end }}
             - --log-format={{ .Values.log.format }}
           env:
             - name: HOLDFAST_LOG

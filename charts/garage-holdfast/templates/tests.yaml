@@ -44,16 +44,17 @@ metadata:
   labels:
     app.kubernetes.io/name: garage-holdfast-test
     app.kubernetes.io/instance: {{ .Release.Name }}
-  annotations: {{- toYaml $hook | nindent 4 }}
+    sidecar.istio.io/inject: "false"
+  annotations: {{- merge (dict "linkerd.io/inject" "disabled") $hook | toYaml | nindent 4 }}
 spec:
   serviceAccountName: {{ $name }}
   restartPolicy: Never
-  securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    seccompProfile:
-      type: RuntimeDefault
+  {{- with .Values.image.pullSecrets }}
+  imagePullSecrets: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- /* This image runs as root, so it needs a user unless OpenShift assigns one. */}}
+  {{- $user := .Capabilities.APIVersions.Has "security.openshift.io/v1" | ternary (dict) (dict "runAsUser" 65532 "runAsGroup" 65532) }}
+  securityContext: {{- merge (include "holdfast.podSecurityContext" . | fromYaml) $user | toYaml | nindent 4 }}
   containers:
     - name: verdict
       image: {{ .Values.tests.image }}
@@ -76,6 +77,9 @@ spec:
           )
           echo "$said"
           case $said in *V1*) echo "the webhooks answer" ;; *) exit 1 ;; esac
+      {{- with .Values.resources }}
+      resources: {{- toYaml . | nindent 8 }}
+      {{- end }}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true

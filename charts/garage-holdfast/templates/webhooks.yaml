@@ -208,7 +208,7 @@ spec:
   secretName: {{ $name }}-webhook
   dnsNames:
     - {{ $name }}.{{ .Release.Namespace }}.svc
-    - {{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+    - {{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain | default "cluster.local" }}
   privateKey:
     algorithm: ECDSA
     size: 256
