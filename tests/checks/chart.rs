@@ -225,6 +225,46 @@ fn pods_have_no_privileges_and_the_replicas_survive_a_drain() {
     }
 }
 
+/// Where the cluster assigns the user, it refuses a Pod that names another.
+#[test]
+fn the_operators_pod_names_a_user_only_on_request() {
+    for (set, user) in
+        [(&[][..], Value::Null), (&["podSecurityContext={\"runAsUser\": 1234}"][..], json!(1234))]
+    {
+        let Some(rendered) = helm(set) else { return };
+        let documents = rendered.unwrap();
+        let context = &of_kind(&documents, "Deployment")[0]["spec"]["template"]["spec"]["securityContext"];
+        assert_eq!((&context["runAsUser"], &context["runAsNonRoot"]), (&user, &json!(true)));
+        let of_test = &of_kind(&documents, "Pod")[0]["spec"]["securityContext"]["runAsUser"];
+        assert_eq!(of_test, user.as_i64().unwrap_or(65_532), "that image has no user of its own");
+    }
+}
+
+#[test]
+fn users_get_no_permission_unless_that_is_requested() {
+    let aggregated = ["userRoles.enabled=true", "userRoles.aggregateBuckets=true"];
+    for (set, expected) in [(&aggregated[..0], 0), (&aggregated[..1], 0), (&aggregated[..], 1)] {
+        let Some(rendered) = helm(set) else { return };
+        let documents = rendered.unwrap();
+        let roles = of_kind(&documents, "ClusterRole");
+        let to_all: Vec<_> = roles
+            .iter()
+            .filter(|role| role["metadata"]["labels"].to_string().contains("aggregate-to"))
+            .collect();
+        assert_eq!(to_all.len(), expected, "{set:?}");
+        assert!(
+            to_all.iter().all(|role| role["rules"][0]["resources"] == json!(["garagebuckets", "garagekeys"]))
+        );
+    }
+    assert!(
+        helm(&aggregated[1..])
+            .is_none_or(|rendered| rendered.is_err_and(|why| why.contains("userRoles.enabled")))
+    );
+    let Some(rendered) = helm(&["members.dryRunPods=false"]) else { return };
+    let granted = holdfast_tests::roles::granted(&rendered.unwrap());
+    assert!(!granted.contains(&holdfast_tests::roles::Permission::new("", "pods", "create")));
+}
+
 /// Holds write a Node label, and refills write the claim, pin and identity, regardless of who manages the pools.
 #[test]
 fn the_roles_cover_hold_and_refill_also_beside_another_operator() {

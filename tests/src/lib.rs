@@ -19,6 +19,7 @@ pub mod network;
 pub mod operator;
 pub mod ordinary;
 pub mod plugin;
+pub mod policies;
 pub mod population;
 pub mod prometheus;
 pub mod proxy;

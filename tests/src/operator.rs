@@ -192,7 +192,7 @@ impl Bed {
     }
 
     /// The operator's writes since a mark, as `verb resource/subresource name`, each with its body (null outside of the operator's
-    /// API group). Leases and Events are excluded.
+    /// API group). Leases, Events and the dry runs of new Pods are excluded.
     pub fn operator_writes_since(&self, mark: u64) -> Result<Vec<(String, Value)>> {
         let events = self.audited_since(mark)?;
         Ok(events
@@ -201,6 +201,9 @@ impl Bed {
             .filter(|event| {
                 !matches!(event["verb"].as_str(), Some("get" | "list" | "watch"))
                     && !matches!(event["objectRef"]["resource"].as_str(), Some("leases" | "events"))
+                    && !event["requestURI"]
+                        .as_str()
+                        .is_some_and(|uri| uri.contains("/pods?") && uri.contains("dryRun=All"))
             })
             .map(|mut event| {
                 let (verb, object) = (&event["verb"], &event["objectRef"]);

@@ -135,7 +135,9 @@ async fn forward(
     parts.headers.remove(http::header::HOST);
     let body = to_bytes(body, usize::MAX).await.map_err(|error| failed(&error))?;
     let call = format!("{} {}", parts.method, parts.uri.path());
-    let is_write = parts.method != Method::GET && !call.ends_with("reviews");
+    let is_write = parts.method != Method::GET
+        && !call.ends_with("reviews")
+        && !parts.uri.to_string().contains("dryRun");
     let sent: Value = serde_json::from_slice(&body).unwrap_or_default();
     let step = sent["metadata"]["annotations"].get(RECORD).map(|record| {
         let record: Value =

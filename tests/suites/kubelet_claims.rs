@@ -1,5 +1,8 @@
 //! `examples/claims.yaml` and the runbook for members on claims, on real kubelets with local volumes and under client load.
 //!
+//! The cluster is a strict one: it enforces the Pod Security level `restricted`, has a quota, a mutating webhook and another DNS
+//! domain, and lacks the image of BusyBox.
+//!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
 //! on `kn-2` moves to `kn-4` with the single commands, and back with `replace-disk`. Then `kn-3` dies, and its member moves to
 //! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies.
@@ -9,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::steps::{Admin, Result, WITHIN, eventually};
-use holdfast_tests::bed::kubelets::Kubelets;
+use holdfast_tests::bed::kubelets::{Kubelets, SANDBOX_IMAGE, Setup};
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::plugin::Running;
+use holdfast_tests::policies::{self, INJECTED};
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
@@ -71,7 +75,17 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let site = Site::on_claims(assets::GARAGE);
     let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
     let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
-    let nodes = Kubelets::start(bed.clone(), &names, &disks, assets::GARAGE).await?;
+    let setup = Setup { domain: "k8s.example", has_busybox: false };
+    let nodes = Kubelets::start_with(bed.clone(), &names, &disks, assets::GARAGE, setup).await?;
+    for namespace in [NAMESPACE, &site.namespace] {
+        bed.kubectl(&["create", "namespace", namespace]).await?;
+        bed.kubectl(&["label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted"])
+            .await?;
+    }
+    policies::mutate(&bed, &site.namespace, SANDBOX_IMAGE).await?;
+    // It has room for one more Pod, and for no further claim.
+    let mut quota = json!({"pods": "4", "persistentvolumeclaims": "6", "requests.storage": "18Gi"});
+    policies::set_quota(&bed, &site.namespace, &quota).await?;
 
     let values = json!({
         "replicas": 1,
@@ -81,8 +95,7 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     });
     let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
     std::fs::write(&file, values.to_string())?;
-    let mut install =
-        vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE, "--create-namespace"];
+    let mut install = vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE];
     install.extend(["--values", file.to_str().unwrap(), "--wait", "--timeout", "10m"]);
     bed.helm(&install).await?;
 
@@ -90,8 +103,6 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
         bed.apply(&claims::manifest(node, FIRST)?).await?;
     }
     let admin = Admin { bed: bed.clone(), site: site.clone() };
-    admin.kubectl("create namespace objects").await?;
-    admin.kubectl("label namespace objects pod-security.kubernetes.io/enforce=baseline").await?;
     admin
         .kubectl(&format!("create secret generic site-a-admin --from-literal=admin-token={}", site.token))
         .await?;
@@ -103,24 +114,30 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     assert_eq!(warnings, "");
     site.wait_up_within(&bed, WITHIN).await?;
 
+    let endpoint = admin.kubectl("get garagecluster site-a -o jsonpath={.status.endpoints.s3}").await?;
+    assert!(endpoint.ends_with("site-a.objects.svc.k8s.example:3900"), "{endpoint}");
+    let added =
+        "get pod site-a-storage-0-0 -o jsonpath={.spec.containers[0].name},{.spec.imagePullSecrets[0].name}";
+    assert_eq!(admin.kubectl(added).await?, format!("{INJECTED},{INJECTED}"));
+
     let store = site.store(&site.members(&bed).await?, "photos").await?;
     let address = admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?;
     let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
 
     // A proof waits for two RPC timeouts, which are 300 s by default. All members get a shorter one at once.
-    let generations = "get statefulsets -o jsonpath={.items[*].status.observedGeneration}";
-    let before = admin.kubectl(generations).await?;
-    let (network, storage) = (json!({"rpcTimeout": "10s"}), json!({"resources": {"requests": {"cpu": CPU}}}));
+    let (network, storage) = (
+        json!({"rpcTimeout": "10s"}),
+        json!({"resources": {"requests": {"cpu": CPU}, "limits": {"memory": "1Gi"}}}),
+    );
+    quota["limits.memory"] = "3300Mi".into();
+    policies::set_quota(&bed, &site.namespace, &quota).await?;
     admin
         .edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}}))
         .await?;
     eventually("every StatefulSet has the new configuration", async || {
-        let now = admin.kubectl(generations).await?;
-        if now.split(' ').zip(before.split(' ')).all(|(now, before)| now != before) {
-            Ok(())
-        } else {
-            Err(now.into())
-        }
+        let limits = "get statefulsets -o jsonpath={.items[*].spec.template.spec.containers[0].resources.limits.memory}";
+        let limits = admin.kubectl(limits).await?;
+        if limits == "1Gi 1Gi 1Gi" { Ok(()) } else { Err(limits.into()) }
     })
     .await?;
     admin.restart_all().await?;
@@ -148,6 +165,11 @@ async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>)
     admin.prove().await?;
     admin.await_eviction_allowed(&other).await?;
     assert!(admin.run("restore-snapshot kn-2 --yes", 3).await?.contains("is not out of service"));
+    let refusal = admin.run("replace-disk kn-2 --pause --unverified --yes --image busybox:1.37", 3).await?;
+    assert!(
+        refusal.contains("nothing was changed") && refusal.contains("busybox:1.37 cannot be pulled"),
+        "{refusal}"
+    );
     admin.run("hold kn-2", 0).await?;
     admin.wait_for("hold").await?;
     assert!(admin.run("hold kn-2 --wait", 0).await?.contains("SafeToService"));
@@ -241,7 +263,10 @@ async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_tha
     let paths = ["metadata", "data"].map(|volume| claims::path(FIRST, volume)).join(" ");
     scenario.nodes.shell("kn-2", &format!("find {paths} -mindepth 1 -delete")).await?;
     let output = admin.run(&command, 0).await?;
-    assert!(!output.contains("error:"), "{output}");
+    assert!(
+        !output.contains("error:") && refusal.contains("trying the image on Node kn-2"),
+        "{refusal}{output}"
+    );
     assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-2");
     assert_eq!(scenario.blocks_of_first_objects("kn-2", FIRST).await?, FIRST_OBJECTS);
     assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
@@ -278,6 +303,7 @@ async fn a_dead_node_is_replaced_with_only_status_as_a_guide(bed: Arc<Bed>) -> T
     bed.apply(&claims::manifest(spare, SECOND)?).await?;
     let output = run.ends(0).await?.replace('\r', "");
     assert!(!output.contains("error:") && output.contains("kubectl taint nodes kn-3"), "{output}");
+    assert!(output.contains("was not tried, because the Node of"), "{output}");
     assert_eq!(scenario.blocks_of_first_objects(spare, SECOND).await?, FIRST_OBJECTS);
     assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
 

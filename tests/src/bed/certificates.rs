@@ -17,6 +17,8 @@ pub struct Certificates {
     pub ca_pem: String,
     /// The same as a file.
     pub ca: PathBuf,
+    /// The authority's key, with which a test can sign a client certificate.
+    pub ca_key: PathBuf,
     /// The API server's certificate.
     pub server: PathBuf,
     /// The API server's key.
@@ -44,6 +46,7 @@ impl Certificates {
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let ca_pem = ca.self_signed(&ca_key).map_err(failed)?.pem();
+        let ca_key_file = write("ca.key", &ca_key.serialize_pem())?;
         let issuer = Issuer::new(ca, ca_key);
 
         let names =
@@ -60,6 +63,7 @@ impl Certificates {
         Ok(Self {
             ca: write("ca.crt", &ca_pem)?,
             ca_pem,
+            ca_key: ca_key_file,
             server: write("apiserver.crt", &server_pem)?,
             server_key: write("apiserver.key", &server_key.serialize_pem())?,
             service_account_key: write("service-account.key", &service_account.serialize_pem())?,

@@ -253,6 +253,7 @@ fn api_server_args(
         "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
         format!("--service-account-signing-key-file={}", certificates.service_account_key.display()),
         format!("--service-account-key-file={}", certificates.service_account_public_key.display()),
+        format!("--client-ca-file={}", certificates.ca.display()),
         format!("--token-auth-file={}", tokens.display()),
         "--authorization-mode=Node,RBAC".to_owned(),
         // A webhook's Service resolves to the addresses of its EndpointSlice: no kube-proxy is needed.

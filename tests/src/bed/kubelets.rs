@@ -25,7 +25,7 @@ use crate::site::garage_image;
 const SUPERVISED: &str = "HOLDFAST_CGROUPS";
 /// `required`: a machine that cannot run the suite fails it.
 const REQUIRED: &str = "HOLDFAST_KUBELET";
-/// The default image of the Job that `kubectl holdfast disk --job` prints.
+/// The image that the plugin falls back to.
 pub(super) const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
 /// A boot includes the import of all images, on a machine that runs other suites too.
 const BOOT: Duration = Duration::from_secs(600);
@@ -53,6 +53,18 @@ pub(crate) fn supervise() -> Result<Option<String>> {
     Ok(Some(why))
 }
 
+/// The image of each Pod's sandbox, which has a shell too.
+pub const SANDBOX_IMAGE: &str = "registry.test/pause:1";
+
+/// What differs between the clusters of the suites.
+#[derive(Debug, Clone, Copy)]
+pub struct Setup {
+    /// The DNS domain.
+    pub domain: &'static str,
+    /// Whether the Nodes have the image of BusyBox.
+    pub has_busybox: bool,
+}
+
 /// The Nodes `kn-1`, `kn-2` and so on.
 pub struct Kubelets {
     bed: Arc<Bed>,
@@ -71,12 +83,27 @@ impl Kubelets {
         disks: &[(String, u64)],
         garage: &str,
     ) -> Result<Self> {
+        Self::start_with(bed, nodes, disks, garage, Setup { domain: "cluster.local", has_busybox: true })
+            .await
+    }
+
+    /// The same for a less usual cluster.
+    pub async fn start_with(
+        bed: Arc<Bed>,
+        nodes: &[String],
+        disks: &[(String, u64)],
+        garage: &str,
+        setup: Setup,
+    ) -> Result<Self> {
         let kubelets = Self { bed, running: Mutex::default(), disks: disks.to_vec() };
-        kubelets.start_dns()?;
+        kubelets.start_dns(setup.domain)?;
         let mut images = Command::new(script("images"));
         images.arg(kubelets.home("images")).arg(bed::beside_the_program("")).arg(assets::garage(garage)?);
-        tools::run(images, "images", &[&format!("docker.io/{}", garage_image(garage)), SHELL_IMAGE], None)
-            .await?;
+        images
+            .arg(format!("docker.io/{}", garage_image(garage)))
+            .args(setup.has_busybox.then_some(SHELL_IMAGE));
+        tools::run(images, "images", &[], None).await?;
+        fs::write(kubelets.home("domain"), setup.domain).doing(|| "writing the DNS domain")?;
         for node in nodes {
             let home = kubelets.home(node);
             fs::create_dir_all(&home).doing(|| format!("making {}", home.display()))?;
@@ -173,11 +200,11 @@ impl Kubelets {
         Ok(())
     }
 
-    fn start_dns(&self) -> Result<()> {
+    fn start_dns(&self, domain: &str) -> Result<()> {
         let plane = &self.bed.control_plane;
         let corefile = self.bed.root.join("Corefile");
         let text = format!(
-            ".:53 {{\n bind {}\n kubernetes cluster.local {{\n  kubeconfig {} bed\n }}\n}}\n",
+            ".:53 {{\n bind {}\n kubernetes {domain} {{\n  kubeconfig {} bed\n }}\n}}\n",
             plane.address,
             plane.kubeconfig.display()
         );

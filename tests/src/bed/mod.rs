@@ -234,6 +234,7 @@ fn images(options: &Options) -> Result<ImageTable> {
         images = images.with(&site::garage_image(assets::GARAGE), Image::garage(resolved(&binary)?));
     }
     let mut image = Image::program(operator_program(), "/garage-holdfast");
+    image.user = Some(65_532);
     if !options.real_times {
         image.env.push((SHORT_TIMES.to_owned(), "true".to_owned()));
     }

@@ -77,9 +77,19 @@ pub async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: Arc<Bed
     .await?;
     until_resources(&bed, &site, &with_limit).await?;
 
+    // The Pod that would work on a member's disks takes its resources, and is tried first.
+    holdfast_tests::policies::set_quota(&bed, &site.namespace, &json!({"limits.memory": "9Gi"})).await?;
+    let plan =
+        async || bed.plugin(&["replace-disk", "-n", &site.namespace, &site.name, "kn-2", "--dry-run"]).await;
+    let accepted = plan().await?;
+    assert_eq!(accepted.code, Some(0), "{accepted:?}");
+
     let without_limit = json!({"requests": {"memory": "10Mi"}});
     set_template(&bed, &site, json!({"resources": without_limit})).await?;
     until_resources(&bed, &site, &without_limit).await?;
+    let refused = plan().await?;
+    bed.kubectl(&["-n", &site.namespace, "delete", "resourcequota", "strict"]).await?;
+    assert!(refused.code == Some(3) && refused.err.contains("must specify limits.memory"), "{refused:?}");
     site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
     assert_eq!(pods().await?, before);
     Ok(())

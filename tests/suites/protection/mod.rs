@@ -1,5 +1,7 @@
 //! Ordinary mistakes on a site with members on claims cost neither data nor quorum, and can be undone.
 
+mod policies;
+
 use std::sync::Arc;
 
 use crate::steps::{Admin, Result, WITHIN, eventually};
@@ -9,6 +11,14 @@ use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::{Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
+use policies::{
+    a_client_certificate_of_version_1_is_accepted, a_hold_stops_its_member_only_behind_a_closed_budget,
+    a_pod_passes_restricted_with_the_profile_of_its_container,
+    a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_member,
+    a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_policy_adds,
+    a_sidecar_does_not_keep_a_restore_from_ending, evictions_wait_for_the_proof_of_a_replacement,
+    the_administrator_of_a_namespace_can_use_the_plugin,
+};
 use serde_json::{Value, json};
 
 const MEMBER: &str = "site-a-storage-0";
@@ -20,6 +30,14 @@ pub fn suite() -> Suite {
             test!(Ci, a_suspended_site_allows_no_eviction),
             test!(Soak, no_node_may_go_down_while_a_secret_of_the_members_is_missing),
             test!(Soak, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
+            test!(Ci, a_pod_passes_restricted_with_the_profile_of_its_container),
+            test!(Ci, a_client_certificate_of_version_1_is_accepted),
+            test!(Ci, the_administrator_of_a_namespace_can_use_the_plugin),
+            test!(Ci, a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_member),
+            test!(Ci, a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_policy_adds),
+            test!(Ci, evictions_wait_for_the_proof_of_a_replacement),
+            test!(Ci, a_hold_stops_its_member_only_behind_a_closed_budget),
+            test!(Ci, a_sidecar_does_not_keep_a_restore_from_ending),
             test!(Ci, a_drain_does_not_evict_a_member_whose_claim_was_deleted),
             test!(Ci, members_that_share_a_node_are_evicted_one_at_a_time),
             test!(Soak, an_existing_claim_in_the_default_group_leaves_the_site_ready),
@@ -28,14 +46,29 @@ pub fn suite() -> Suite {
     )
 }
 
-/// A site with a member on each of three Nodes, which allows one eviction.
-async fn spread(bed: &Arc<Bed>) -> Result<Admin> {
+/// A site with a member on each of three Nodes.
+async fn up(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
     site.ensure_up(bed).await?;
     let admin = Admin { bed: bed.clone(), site };
     admin.edit(json!({"maintenance": null})).await?;
+    admin.kubectl("delete resourcequotas --all").await?;
+    Ok(admin)
+}
+
+/// The same site when it allows one eviction.
+async fn spread(bed: &Arc<Bed>) -> Result<Admin> {
+    let admin = up(bed).await?;
     admin.await_eviction_allowed(MEMBER).await?;
+    Ok(admin)
+}
+
+/// The same site without `podDisruptionBudget`. Its members need not have caught up.
+async fn without_a_budget(bed: &Arc<Bed>) -> Result<Admin> {
+    let admin = up(bed).await?;
+    admin.edit(json!({"storage": {"podDisruptionBudget": null}})).await?;
+    prints(&admin, "get pdb -o name", "").await?;
     Ok(admin)
 }
 
@@ -120,9 +153,7 @@ async fn a_size_that_was_never_granted_is_reported_and_can_be_taken_back(bed: Ar
 }
 
 async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) -> TestResult {
-    let admin = spread(&bed).await?;
-    admin.edit(json!({"storage": {"podDisruptionBudget": null}})).await?;
-    prints(&admin, "get pdb -o name", "").await?;
+    let admin = without_a_budget(&bed).await?;
     admin.kubectl(&format!("delete pvc data-{MEMBER}-0 --wait=false")).await?;
     wait_condition_contains(&admin, "DisruptionAllowed", &["\"False\"", "was deleted"]).await?;
     let refused = await_eviction_refused(&admin).await;
