@@ -88,7 +88,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         buckets::NEW_KEY,
         "`true`",
-        "GarageKey. Creates a key in place of one that the object would otherwise ask about. It has no effect once the object has a key, or evidence for one.",
+        "GarageKey. Creates a key in place of one that the object would otherwise ask about. The operator removes it when it has created that key.",
     ),
     (
         buckets::CLEANUP_UPLOADS,

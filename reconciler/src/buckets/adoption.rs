@@ -150,14 +150,41 @@ impl Objection {
 
 /// B23: a key that another GarageCluster may use is deleted only after a confirmation.
 pub(crate) fn check_deletion(key: &GarageKey, ledger: &Ledger, directory: &Directory) -> Result<(), Failure> {
-    let (cluster, Some(id)) = (key.cluster(), key.id()) else { return Ok(()) };
+    let instead = "To leave it to that one, set spec.deletionPolicy to Retain";
+    key.ids().try_for_each(|id| check_unshared(key, id, instead, ledger, directory))
+}
+
+/// The same for the key that a rotation has replaced.
+pub(crate) fn check_retirement(
+    key: &GarageKey,
+    id: &str,
+    ledger: &Ledger,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    check_unshared(
+        key,
+        id,
+        "The Secret already has the new credentials. Rotate that GarageKey too",
+        ledger,
+        directory,
+    )
+}
+
+fn check_unshared(
+    key: &GarageKey,
+    id: &str,
+    instead: &str,
+    ledger: &Ledger,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    let cluster = key.cluster();
     let other = unseen(&cluster, id, ledger, directory).next();
     let Some(Elsewhere { cluster, owner, .. }) = other.filter(|_| !is_confirmed(key, id, directory)) else {
         return Ok(());
     };
     let question = format!(
-        "key {id} still works, because Garage's ledger also gives it to GarageKey {owner} of GarageCluster {cluster}. To leave it to that \
-         one, set spec.deletionPolicy to Retain. To delete it for both"
+        "key {id} still works, because Garage's ledger also gives it to GarageKey {owner} of GarageCluster {cluster}. {instead}. To \
+         delete it for both"
     );
     Err(Failure { reason: AccessReason::KeyShared, ..ask(key, id, &question) })
 }

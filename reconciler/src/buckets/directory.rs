@@ -94,6 +94,8 @@ pub(crate) trait Indexed: Referrer + Resource<DynamicType = ()> + Clone + 'stati
     fn of_mut(directory: &mut Directory) -> (&mut BTreeMap<Name, Arc<Self>>, &mut Section<Self>);
     fn links(&self) -> Vec<Link>;
     fn conditions(&self) -> &[Condition];
+    /// When it took its bucket or key over from another namespace.
+    fn moved_at(&self) -> Option<jiff::Timestamp>;
 }
 
 fn common_links(object: &impl Indexed) -> impl Iterator<Item = Link> {
@@ -119,6 +121,10 @@ impl Indexed for GarageBucket {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 
+    fn moved_at(&self) -> Option<jiff::Timestamp> {
+        Some(self.status.as_ref()?.moved_from.as_ref()?.time.timestamp())
+    }
+
     fn links(&self) -> Vec<Link> {
         let aliases = self.current_alias().into_iter().chain([self.alias()]);
         let paired = self.status.iter().flat_map(|status| &status.managed_key_grants);
@@ -141,6 +147,10 @@ impl Indexed for GarageKey {
 
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    fn moved_at(&self) -> Option<jiff::Timestamp> {
+        Some(self.status.as_ref()?.moved_from.as_ref()?.time.timestamp())
     }
 
     fn links(&self) -> Vec<Link> {

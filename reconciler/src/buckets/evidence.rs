@@ -277,6 +277,8 @@ pub(crate) struct Ledger {
     elsewhere: BTreeMap<String, Vec<Elsewhere>>,
     /// The salt of new keys. Two writes can leave two, and the older counts.
     pub salt: Option<String>,
+    /// All salts of this GarageCluster.
+    pub own_salts: Vec<String>,
     /// The salts of all GarageClusters.
     pub salts: Vec<String>,
     /// How many entries Garage has, of any cluster and kind.
@@ -311,6 +313,7 @@ impl Ledger {
         if entry.kind == SALT {
             if is_own {
                 self.salt.get_or_insert_with(|| entry.value.clone());
+                self.own_salts.push(entry.value.clone());
             }
             return self.salts.push(entry.value);
         }
@@ -381,6 +384,18 @@ impl Ledger {
 
     pub(crate) fn elsewhere(&self, key: &str) -> &[Elsewhere] {
         self.elsewhere.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether any GarageCluster has evidence for this key.
+    pub(crate) fn names_key(&self, id: &str) -> bool {
+        self.keys.contains(id)
+    }
+
+    /// The keys that only other GarageClusters have for an object of this name. One of them may be this one under an earlier name.
+    pub(crate) fn keys_elsewhere<'a>(&'a self, owner: &'a Name) -> impl Iterator<Item = &'a String> {
+        let named =
+            self.elsewhere.iter().filter(move |(_, others)| others.iter().any(|other| other.owner == *owner));
+        named.map(|(id, _)| id).filter(|id| !self.has(Subject::Key, id))
     }
 
     /// Every key that has evidence, with its object.

@@ -13,6 +13,7 @@ use kube::ResourceExt as _;
 
 use super::directory::{Directory, Link};
 use super::entries::{self, Entry, gives_access};
+use super::evidence::Ledger;
 use super::permissions::{Declared, Pair, may_keep, revoke_first};
 use super::{Change, Failure, Listing, SHOWN, rotation, union};
 use crate::garage::buckets::{Call, KeyInfo};
@@ -66,6 +67,15 @@ impl Derivation<'_> {
     /// Those that any release may have created for this object.
     pub(crate) fn own(&self, salts: &[String]) -> Vec<Credentials> {
         salts.iter().map(Some).chain([None]).map(|salt| self.current(salt)).collect()
+    }
+
+    /// The candidates with the salts of a ledger. Another GarageCluster may be creating a key with its own salt just now, so such a
+    /// key counts only once it has evidence, which says whose it is (B23).
+    pub(crate) fn candidates_in(&self, ledger: &Ledger, directory: &Directory) -> Vec<Credentials> {
+        let (own, mut all) =
+            (self.candidates(&ledger.own_salts, directory), self.candidates(&ledger.salts, directory));
+        all.retain(|one| own.contains(one) || ledger.names_key(&one.id));
+        all
     }
 
     /// Those too that an older operator derived from `spec.name`, and those of the names that the object may have had before, in the

@@ -72,7 +72,9 @@ pub(crate) fn of_key(key: &GarageKey, directory: &Directory) -> Need {
     // A rotation and a deletion also change the permissions that no object declares.
     let undeclared =
         status.into_iter().flat_map(|status| &status.buckets).map(|bucket| bucket.bucket_id.clone());
-    Need::of(priority, touched(key).chain(undeclared))
+    // A new key asks about every key of its name that no object has yet.
+    let namesakes = key.id().is_none().then(|| format!("named {}", key.display_name()));
+    Need::of(priority, touched(key).chain(undeclared).chain(namesakes))
 }
 
 pub(crate) fn of_bucket(bucket: &GarageBucket, directory: &Directory) -> Need {

@@ -36,20 +36,29 @@ pub(crate) struct Record<K> {
     /// Unset in the namespace of the GarageCluster, and by earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenancy: Option<Tenancy>,
+    /// A later namespace of its object's name was seen. The UIDs no longer show that once the GarageCluster is created again.
+    #[serde(default, rename = "former", skip_serializing_if = "std::ops::Not::not")]
+    pub is_superseded: bool,
 }
 
 impl<K: Indexed> Record<K> {
     /// Whether the namespace of its object was deleted while the GarageCluster stayed (B24).
     pub(crate) fn is_former(&self, directory: &Directory) -> bool {
-        let adopted = condition(self.object.conditions(), ConditionType::Adopted);
-        let since = adopted.map(|adopted| Held::At(adopted.last_transition_time.0));
-        self.tenancy.as_ref().map(Held::By).or(since).is_some_and(|held| {
-            directory.identities.is_former(
-                &self.object.cluster_name(),
-                &Name::of(&self.object).namespace,
-                held,
-            )
-        })
+        let adopted =
+            condition(self.object.conditions(), ConditionType::Adopted).map(|it| it.last_transition_time.0);
+        // A handover keeps the time of that condition.
+        let since = adopted.max(self.object.moved_at()).map(Held::At);
+        let (cluster, namespace) = (self.object.cluster_name(), Name::of(&self.object).namespace);
+        let held = self.tenancy.as_ref().map(Held::By).or(since);
+        self.is_superseded
+            || held.is_some_and(|held| directory.identities.is_former(&cluster, &namespace, held))
+    }
+
+    /// The record with that mark, if it is due. A namespace that is only missing may return together with its GarageCluster.
+    pub(crate) fn superseded(&self, directory: &Directory) -> Option<Self> {
+        let has_successor = directory.identities.namespaces.contains_key(&Name::of(&self.object).namespace);
+        (has_successor && !self.is_superseded && self.is_former(directory))
+            .then(|| Self { is_superseded: true, ..self.clone() })
     }
 }
 
@@ -161,6 +170,7 @@ impl<K: Recorded> Record<K> {
             object: object.essentials(),
             is_verified,
             is_deleted: false,
+            is_superseded: false,
             tenancy: directory.identities.tenancy(object),
         }
     }

@@ -83,15 +83,27 @@ pub async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Be
         .bed
         .kubectl(&["-n", "twins", "annotate", "gk", "shop", &format!("{}=true", names::NEW_KEY)])
         .await?;
-    assert_ne!(id(&world, "twins/shop").await?, first[0]);
+    let shared = id(&world, "twins/shop").await?;
+    assert_ne!(shared, first[0]);
+    let answered = world.get(KEY, "twins/shop").await?;
+    assert!(
+        answered["metadata"]["annotations"][names::NEW_KEY].is_null(),
+        "a backup would bring the answer back"
+    );
     world.bed.shell(&world.command(KEY, "twins/till", "EvidenceMissing").await?).await?;
     assert_eq!(id(&world, "twins/till").await?, first[1]);
 
     // The first cluster still uses that key, and writes its evidence again. An edit of the handle has the ledger read.
     add_entry(&world, &format!("twins/nas-a key twins/till {}", first[1])).await?;
+    add_entry(&world, &format!("twins/nas-a key twins/other {shared}")).await?;
     world
         .patch(CLUSTER, "twins/nas-b", json!({"spec": {"s3Api": {"publicEndpoint": "https://nas.example"}}}))
         .await?;
+    world.patch(KEY, "twins/shop", json!({"spec": {"rotation": {"revision": 1}}})).await?;
+    let retirement = world.command(KEY, "twins/shop", "KeyShared").await?;
+    assert!(world.admin_get(&format!("GetKeyInfo?id={shared}")).await?["expiration"].is_null());
+    world.bed.shell(&retirement).await?;
+    world.until(KEY, "twins/shop", |key| condition(key, "Ready")["status"] == "True").await?;
     for name in ["twins/shop", "twins/till", "twins/copy"] {
         world.delete(KEY, name).await?;
     }

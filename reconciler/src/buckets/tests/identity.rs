@@ -6,6 +6,7 @@ use super::*;
 use crate::buckets::adoption::{Basis, Found, Objection};
 use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::handover::Origin;
+use crate::buckets::record::Record;
 use crate::buckets::tenancy::Identity;
 
 /// The GarageCluster and the namespace `a` have these UIDs, and were created at these seconds. An entry is written at the second of
@@ -95,4 +96,49 @@ fn a_key_with_evidence_under_another_cluster_is_foreign() {
         (None, Ok(()))
     );
     assert!(objection(&world, &elsewhere(&[]), false).is_some());
+}
+
+#[test]
+fn a_record_still_knows_of_the_later_namespace_after_the_cluster_was_created_again() {
+    let first = having(World::tenants(), ("c1", -9), ("n1", -5));
+    let record = Record::of(&key_k("a/app", json!({})), &first.0);
+    let mut missing = having(World::tenants(), ("c1", -9), ("n1", -5));
+    missing.0.identities.namespaces.clear();
+    assert_eq!((record.superseded(&first.0), record.superseded(&missing.0)), (None, None));
+    let marked = record.superseded(&having(World::tenants(), ("c1", -9), ("n2", 5)).0).unwrap();
+    let applied_again = having(World::tenants(), ("c2", 7), ("n2", 5));
+    assert!(marked.is_former(&applied_again.0) && !record.is_former(&applied_again.0));
+}
+
+#[test]
+fn an_earlier_record_of_a_moved_key_belongs_to_the_namespace_that_it_moved_to() {
+    let time = |second| Timestamp::from_second(second).unwrap();
+    let adopted = json!({"type": "Adopted", "status": "True", "reason": "Managed", "message": "", "lastTransitionTime": time(0)});
+    let world = having(World::tenants(), ("c1", -9), ("n1", 5));
+    for (moved, expected) in
+        [(Value::Null, true), (json!({"namespace": "b", "name": "app", "time": time(6)}), false)]
+    {
+        let mut object = json!(placed::<GarageKey>("a/app", json!({}), json!({"movedFrom": moved})));
+        object["status"]["conditions"] = json!([adopted]);
+        assert_eq!(from::<Record<GarageKey>>(json!({"object": object})).is_former(&world.0), expected);
+    }
+}
+
+#[test]
+fn the_salt_of_another_cluster_leads_only_to_a_key_that_has_evidence() {
+    let (world, key) = (World::tenants(), placed::<GarageKey>("a/app", json!({}), Value::Null));
+    let derivation = key::Derivation { key: &key, rpc_secret: [1; 32] };
+    let theirs = derivation.current(Some(&"theirs".to_owned()));
+    let evidence = format!("key a/app {}", theirs.id);
+    for (lines, expected) in [(&["salt keys theirs"][..], false), (&["salt keys theirs", &evidence], true)] {
+        let ledger = Ledger::new(&cluster(), entries("garage/other", lines));
+        assert_eq!(derivation.candidates_in(&ledger, &world.0).contains(&theirs), expected);
+        assert_eq!(ledger.keys_elsewhere(&Name::of(&key)).count(), usize::from(expected));
+    }
+}
+
+#[test]
+fn new_keys_of_one_name_take_turns() {
+    let need = |name: &str| pace::of_key(&placed(name, json!({}), Value::Null), &World::tenants().0);
+    assert!(need("a/app").overlaps(&need("b/app")) && !need("a/app").overlaps(&need("b/other")));
 }

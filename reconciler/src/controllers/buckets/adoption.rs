@@ -1,15 +1,28 @@
 //! The one way in which an object gets a bucket or key that it has not created (B23, B24).
 
-use holdfast_crds::buckets::GarageKeyStatus;
+use holdfast_crds::buckets::{GarageKeyStatus, Name};
 use serde_json::json;
 
 use super::connect::Connection;
 use super::object::{KeyRun, Managed, Run};
-use super::{Kind, ledger};
+use super::{Kind, Shared, ledger};
 use crate::buckets::Failure;
 use crate::buckets::adoption::{self, Basis, Found, Objection};
 use crate::buckets::evidence::{self, Subject};
+use crate::buckets::record::Record;
 use crate::buckets::tenancy::Identity;
+
+/// Marks the records of a cluster whose namespace has a successor.
+pub(super) async fn mark_superseded<K: Managed>(shared: &Shared, cluster: &Name) -> Result<(), Failure> {
+    let due: Vec<Record<K>> = shared.decide(|directory| {
+        let own = directory.records::<K>().values().filter(|record| record.object.cluster_name() == *cluster);
+        own.filter_map(|record| record.superseded(directory)).collect()
+    });
+    for record in due {
+        shared.write_record(&record).await?;
+    }
+    Ok(())
+}
 
 /// The question that must be answered before the object gets this bucket or key, if there is one.
 pub(super) async fn question<K: Managed>(
@@ -34,6 +47,9 @@ pub(super) async fn question<K: Managed>(
         let marked = ledger.as_former(Subject::of::<K>(), &found.id, owner);
         if let Err(why) = Box::pin(ledger::keep(&mut run.session, &marked, false)).await {
             tracing::debug!(%cluster, ?why, "evidence not marked as that of an earlier namespace");
+        }
+        if let Err(failure) = Box::pin(mark_superseded::<K>(shared, &cluster)).await {
+            tracing::debug!(%cluster, failure.message, "records not marked as those of an earlier namespace");
         }
     }
     Ok(objection.map(|objection| objection.ask(&run.object, found)))

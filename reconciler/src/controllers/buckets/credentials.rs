@@ -131,7 +131,7 @@ pub(super) async fn candidates(
     }
     let ledger = run.session.ledger(connection).await?.unwrap_or_default();
     let derivation = derivation(run, connection).await?;
-    Ok(run.shared.decide(|directory| derivation.candidates(&ledger.salts, directory)))
+    Ok(run.shared.decide(|directory| derivation.candidates_in(&ledger, directory)))
 }
 
 /// Those among them that an interrupted creation may have used.
@@ -140,7 +140,7 @@ pub(super) async fn own(run: &mut KeyRun<'_>, connection: &Connection) -> Result
         return Ok(vec![imported]);
     }
     let ledger = run.session.ledger(connection).await?.unwrap_or_default();
-    Ok(derivation(run, connection).await?.own(&ledger.salts))
+    Ok(derivation(run, connection).await?.own(&ledger.own_salts))
 }
 
 async fn derivation<'a>(run: &'a KeyRun<'_>, connection: &Connection) -> Result<Derivation<'a>, Failure> {
@@ -255,7 +255,10 @@ async fn accept(run: &mut KeyRun<'_>, connection: &Connection, info: &KeyInfo) -
         run.shared.decide(|directory| import::check_existing(&run.object, info, directory))?;
     } else if !is_requested(&run.object) || run.object.id().is_none() {
         let ledger = run.session.ledger(connection).await?.unwrap_or_default();
-        if evidence::is_named_for(&run.object, &found.id, &ledger) {
+        // Of several keys that the ledger names for the object, its nonce shows which is the current one.
+        let has_nonce =
+            run.object.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(REPLACEMENT_NONCE));
+        if !has_nonce && evidence::is_named_for(&run.object, &found.id, &ledger) {
             return Ok(false);
         }
     }
@@ -310,7 +313,16 @@ pub(super) async fn create(run: &mut KeyRun<'_>, connection: &Connection) -> Res
         if !is_taken(run, connection, &credentials.id).await? {
             let known = run.session.unlikely_key(connection, &credentials.id).await?;
             match obtain(run, connection, &credentials, known).await? {
-                Outcome::Key(info) => return Ok(*info),
+                Outcome::Key(info) => {
+                    // The answer would otherwise return with a backup, and settle a later question.
+                    if evidence::wants_new(&run.object) {
+                        run.patch_metadata(
+                            json!({"annotations": {holdfast_crds::buckets::names::NEW_KEY: null}}),
+                        )
+                        .await?;
+                    }
+                    return Ok(*info);
+                }
                 Outcome::Declined => {}
                 // No member has the key, unless one is stale (B7).
                 Outcome::Deleted => run.session.confirm_missing(connection, "key", &credentials.id)?,

@@ -63,7 +63,8 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
     let mut attempts = lock(&shared.attempts);
     let Err(failure) = result else {
         attempts.remove(&(Kind::Record, name.clone()));
-        return result.unwrap_or_default();
+        // A restore of Garage's metadata can bring the access back.
+        return result.unwrap_or_default().or_else(|| first.revokes.then(|| shared.period()));
     };
     let failures = &mut attempts.entry((Kind::Record, name.clone())).or_default().failures;
     *failures = failures.saturating_add(1);

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use super::connect::Connection;
 use super::object::KeyRun;
 use super::{credentials, deletion};
+use crate::buckets::adoption::check_retirement;
 use crate::buckets::{Failure, Listing, key, rotation};
 use crate::garage::buckets::{Call, KeyInfo};
 
@@ -111,7 +112,12 @@ pub(super) async fn retire(run: &mut KeyRun<'_>, connection: &Connection) -> Res
             // Garage ends the overlap, even while the operator is down.
             let end = rotation::end(&run.object, replaced_at.unwrap_or(now), &info);
             if info.expiration != Some(end) {
+                // As for a deletion, a ledger that cannot be read delays nothing (B16).
+                if let Ok((_, ledger)) = Box::pin(super::ledger::recent(&mut run.session, connection)).await {
+                    run.shared.decide(|directory| check_retirement(&run.object, &id, &ledger, directory))?;
+                }
                 run.session.change(connection, &Call::ExpireKey { key: id.clone(), at: end }).await?;
+                Box::pin(super::adoption::spend_confirmation(run, &id)).await;
             }
             if end > now {
                 wait(Duration::from_secs(end.seconds_since(now).unsigned_abs()));

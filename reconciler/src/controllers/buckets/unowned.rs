@@ -29,7 +29,13 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Duration {
 
 async fn report(shared: &Shared, name: &Name) -> Result<(), Failure> {
     let need = |_: &_| Need::alone(Priority::Routine);
-    let keys = working(&mut Session::enter(shared, name, (Kind::Unowned, name), need).await).await?;
+    let keys = {
+        let mut session = Session::enter(shared, name, (Kind::Unowned, name), need).await;
+        let keys = working(&mut session).await?;
+        super::adoption::mark_superseded::<holdfast_crds::buckets::GarageBucket>(shared, name).await?;
+        super::adoption::mark_superseded::<holdfast_crds::buckets::GarageKey>(shared, name).await?;
+        keys
+    };
     shared.metrics.unowned(name, Some(&keys));
     let Some(cluster) = shared.get(Kind::Handle, name).await?.map(parse).transpose()? else { return Ok(()) };
     let stored = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
