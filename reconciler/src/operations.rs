@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_crds::conditions::FullyReplicatedReason as ProofReason;
 use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::names::HostPathClaim;
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
@@ -28,13 +29,28 @@ pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
 }
 
 /// N70: the operation that waits for the running proof, which every restart of a member sets back.
-pub(crate) fn awaiting_proof(cluster: &GarageCluster, proof: Option<&Verification>) -> Option<&'static str> {
-    let proof = proof.filter(|proof| proof.phase.is_active())?;
+pub(crate) fn awaiting_proof(
+    cluster: &GarageCluster,
+    proof: Option<&Verification>,
+    reason: Option<ProofReason>,
+) -> Option<&'static str> {
+    // A proof that waits for an administrator must not keep every drain waiting too.
+    let stuck = [
+        ProofReason::Stalled,
+        ProofReason::BlockErrors,
+        ProofReason::MetadataMayBeLost,
+        ProofReason::WaitingForOtherSite,
+    ];
+    let proof = proof
+        .filter(|proof| proof.phase.is_active() && !reason.is_some_and(|reason| stuck.contains(&reason)))?;
     let waiting = [
         (cluster.rebuild_under_way(), "the rolling rebuild"),
         (replacement_awaits(cluster, proof), "the disk replacement"),
         (cluster.service().is_some_and(|it| it.is_hold() && it.phase == ServicePhase::Waiting), "the hold"),
-        (cluster.removal_under_way().is_some(), "the removal"),
+        (
+            cluster.removal_under_way().is_some_and(|it| it.phase == removal::RemovalPhase::Waiting),
+            "the removal",
+        ),
         (cluster.factor_change_under_way().is_some(), "the change of the replication factor"),
     ];
     waiting.into_iter().find_map(|(is_waiting, what)| is_waiting.then_some(what))
@@ -216,7 +232,12 @@ mod tests {
                 "metadata": {"uid": "own", "annotations": {REPLACE_DISK: record.to_string()}},
             }));
             let proof: Arc<Verification> = read(json!({"phase": phase, "verifiedAt": verified_at}));
-            assert_eq!(awaiting_proof(&cluster, Some(&proof)).is_some(), expected, "{record} {proof:?}");
+            assert_eq!(
+                awaiting_proof(&cluster, Some(&proof), None).is_some(),
+                expected,
+                "{record} {proof:?}"
+            );
+            assert_eq!(awaiting_proof(&cluster, Some(&proof), Some(ProofReason::BlockErrors)), None);
         }
     }
 

@@ -28,7 +28,8 @@ pub fn keep(
     let wrote = newest(kubernetes, records);
     let by_hand = site.by_hand;
     for choice in scope::choices(site) {
-        let current = choice.scope.template_to_follow(kubernetes).and_then(garage_image);
+        let current = choice.scope.image_to_follow(kubernetes);
+        let current = current.as_deref();
         let asked = choice.asked.given(current);
         let newest =
             wrote.iter().filter(|(member, _)| choice.scope.has(member)).max_by_key(|(_, version)| *version);
@@ -97,7 +98,8 @@ pub(super) fn withhold_unprepared(
     let wrote = newest(kubernetes, records);
     let by_hand = site.by_hand;
     for choice in scope::choices(site) {
-        let in_template = choice.scope.template(kubernetes).and_then(garage_image);
+        let in_template = choice.scope.image(kubernetes);
+        let in_template = in_template.as_deref();
         if choice.stays {
             if let Some(image) = in_template {
                 image.clone_into(choice.image);

@@ -61,13 +61,15 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
     if let Some(why) = missing_reference(view, template)
         .or_else(|| wrong_rpc_secret(view, template))
         .or_else(|| missing_claim(view, &member, template))
-        .or_else(|| refused(view, &member))
     {
         return Some(found(Cause::Missing, why));
     }
     if pods::is_pool_pod(pod) && !opens_gate {
         let why = "the operator would not start a new Pod for it; fix what NodeLocalPoolsReady reports";
         return Some(found(Cause::Missing, why.to_owned()));
+    }
+    if let Some(why) = refused(view, &member) {
+        return Some(found(Cause::Refused, why));
     }
     placement(view, &member, pod, template, node).map(|(cause, why)| found(cause, why))
 }

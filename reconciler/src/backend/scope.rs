@@ -4,12 +4,15 @@ use std::fmt;
 
 use holdfast_crds::ids::{MemberName, MemberRef, PoolName};
 use holdfast_crds::names::{self, label};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt as _;
+use kube::core::ObjectMeta;
 
 use crate::garage::Version;
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{AskedImage, Site};
+use crate::site::desired::template::written_image;
 use crate::site::pods;
 
 /// The members that share one Pod template.
@@ -49,23 +52,41 @@ impl Scope {
 
     /// The same with its labels and annotations.
     pub(super) fn whole_template<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodTemplateSpec> {
+        Some(self.workload(view)?.1)
+    }
+
+    fn workload<'a>(&self, view: &'a KubernetesView) -> Option<Workload<'a>> {
         match self {
             Self::Pool(pool) => {
-                let name = names::daemon_set_name(view.cluster.metadata.name.as_ref()?, pool);
-                Some(&view.daemon_sets.get(&name)?.spec.as_ref()?.template)
+                let set = view
+                    .daemon_sets
+                    .get(&names::daemon_set_name(view.cluster.metadata.name.as_ref()?, pool))?;
+                Some((&set.metadata, &set.spec.as_ref()?.template))
             }
-            Self::Member(member) => {
-                Some(&view.stateful_sets.get(member.garage_node()?)?.spec.as_ref()?.template)
-            }
+            Self::Member(member) => of_stateful_set(view.stateful_sets.get(member.garage_node()?)?),
         }
     }
 
-    /// The template whose image counts as the running one. A new member on claims starts with that of its peers.
-    pub(super) fn template_to_follow<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodSpec> {
-        let of_peer =
-            || view.stateful_sets.values().find_map(|set| set.spec.as_ref()?.template.spec.as_ref());
-        self.template(view).or_else(|| of_peer().filter(|_| matches!(self, Self::Member(_))))
+    /// Garage's image in the template, without what admission has made of it.
+    pub(super) fn image(&self, view: &KubernetesView) -> Option<String> {
+        image(self.workload(view)?)
     }
+
+    /// The image that counts as the running one. A new member on claims starts with that of its peers.
+    pub(super) fn image_to_follow(&self, view: &KubernetesView) -> Option<String> {
+        let of_peer = || view.stateful_sets.values().find_map(|set| of_stateful_set(set));
+        image(self.workload(view).or_else(|| of_peer().filter(|_| matches!(self, Self::Member(_))))?)
+    }
+}
+
+type Workload<'a> = (&'a ObjectMeta, &'a PodTemplateSpec);
+
+fn of_stateful_set(set: &StatefulSet) -> Option<Workload<'_>> {
+    Some((&set.metadata, &set.spec.as_ref()?.template))
+}
+
+fn image((metadata, template): Workload<'_>) -> Option<String> {
+    Some(written_image(metadata, pods::garage_image(template.spec.as_ref()?)?))
 }
 
 impl fmt::Display for Scope {

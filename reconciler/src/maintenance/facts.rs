@@ -374,11 +374,13 @@ fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
     known
 }
 
-/// A hold is how a member moves to another Node. After a proof, it may also give up a deleted claim.
+/// A hold is how a member moves to another Node. After a proof, it may also give up a deleted claim. A policy does not keep a
+/// broken member from being stopped.
 const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
     match cause {
         Cause::DeletedClaim => is_unverified,
         Cause::Missing => true,
+        Cause::Refused => !is_unverified,
         Cause::DeletedFiles | Cause::Placement | Cause::NodeClosed => false,
     }
 }

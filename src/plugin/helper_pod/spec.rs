@@ -51,7 +51,11 @@ impl Helper {
         // `claims` would name devices that only the member's Pod has.
         copy(&self.garage()["resources"], &mut container["resources"], &["requests", "limits"]);
         let mut spec = json!({"restartPolicy": "Never", "automountServiceAccountToken": false, "containers": [container]});
-        copy(&json!(self.template), &mut spec, &["serviceAccountName", "imagePullSecrets"]);
+        copy(
+            &json!(self.template),
+            &mut spec,
+            &["serviceAccountName", "imagePullSecrets", "priorityClassName"],
+        );
         spec
     }
 

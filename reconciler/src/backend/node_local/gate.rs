@@ -111,11 +111,14 @@ fn may_run(site: &Site, member: &Member<'_>, pod: &Pod) -> bool {
             // Claim and identity annotation are either both absent or equal.
             && claim.garage_node_id == member.identity_annotation
     });
+    // Admission may have replaced the annotations.
+    let selected =
+        || pod.spec.as_ref()?.node_selector.as_ref()?.get(&site.id.activation_label(&member.pool.name));
+    let token = pod.annotations().get(annotation::workload::ACTIVATION_VALUE).or_else(selected);
     is_from_template(member, pod)
         && claim_fits
         && member.is_active(site)
-        && pod.annotations().get(annotation::workload::ACTIVATION_VALUE).map(String::as_str)
-            == member.token.as_deref()
+        && token.map(String::as_str) == member.token.as_deref()
         && pod.metadata.deletion_timestamp.is_none()
         && member.record.is_none_or(|record| record.external_operation().is_none())
 }

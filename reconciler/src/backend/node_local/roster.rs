@@ -13,6 +13,7 @@ use crate::site::members::member::{self, Profile, Roster};
 use crate::site::members::startup::{self, NotRunning, waits};
 use crate::site::pods;
 use crate::site::problem::Problem;
+use crate::site::updates::upgrade;
 
 pub(super) const PROFILE: Profile = Profile {
     has_manual_roles: true,
@@ -136,7 +137,14 @@ fn lacks(
     };
     let name = pod.name_any();
     if pods::is_gated(pod) {
-        return Some(waits(format!("Pod {name} of {member_name} waits for its scheduling gate")));
+        let image = pod.spec.as_ref().and_then(pods::garage_image);
+        let why = image.filter(|_| upgrade::is_unwanted(&member.pool.image, member.pool.newest.as_ref(), pod)).map(|image| {
+            format!(", because it has the image {image} instead of {}. If a policy changes images, let it keep the tag", member.pool.image)
+        });
+        return Some(waits(format!(
+            "Pod {name} of {member_name} waits for its scheduling gate{}",
+            why.unwrap_or_default()
+        )));
     }
     if pods::node_name(pod).is_none() {
         let why = startup::scheduler_says(pod);

@@ -239,7 +239,11 @@ async fn decide(
     // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
         let verification = proof.redundancy.as_ref().and_then(|it| it.verification.as_ref());
-        let awaiting_proof = operations::awaiting_proof(&live.cluster, verification);
+        let awaiting_proof = operations::awaiting_proof(
+            &live.cluster,
+            verification,
+            proof.condition.as_ref().map(|it| it.reason),
+        );
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
             || awaiting_proof.is_some()
             || removal.busy().is_some()
@@ -256,7 +260,7 @@ async fn decide(
         }
         if let Some((step, what)) = disruption.as_mut().zip(awaiting_proof) {
             step.condition.message = format!(
-                "{}; evictions wait until the proof for {what} has completed",
+                "{}; evictions wait until the proof for {what} has completed, or you withdraw that request",
                 step.condition.message
             );
         }

@@ -6,10 +6,12 @@ use holdfast_crds::names::annotation::workload::{
     POD_SPEC_HASH, TEMPLATE_WRITTEN,
 };
 use holdfast_crds::names::{PREFIX, h16};
+use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::compare::{covers, has_texts, merge, same_map};
+use super::compare::{covers, merge, same_map};
 use crate::act::Object;
+use crate::garage::Version;
 use crate::garage::version::tag;
 use crate::site::problem::Problem;
 
@@ -37,33 +39,51 @@ struct Written {
     metadata: String,
     /// The generation that the write was to produce.
     generation: i64,
+    /// Garage's image, which a policy may have rewritten.
+    image: String,
 }
 
 impl Written {
     fn of(wanted: &Value, generation: i64) -> Self {
+        let image = garage_image(wanted).unwrap_or_default().to_owned();
         Self {
             template: h16(&wanted["spec"]["template"].to_string()),
             metadata: users_metadata(wanted),
             generation,
+            image,
         }
     }
 
-    fn read(found: &Value) -> Option<Self> {
-        let (template, rest) =
-            found["metadata"]["annotations"][TEMPLATE_WRITTEN].as_str()?.split_once('/')?;
-        let (metadata, generation) = rest.split_once('/')?;
+    fn read(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(4, '/').map(str::to_owned);
         Some(Self {
-            template: template.to_owned(),
-            metadata: metadata.to_owned(),
-            generation: generation.parse().ok()?,
+            template: parts.next()?,
+            metadata: parts.next()?,
+            generation: parts.next()?.parse().ok()?,
+            image: parts.next()?,
         })
     }
 
     fn store(&self, workload: &mut Value) {
-        let Self { template, metadata, generation } = self;
+        let Self { template, metadata, generation, image } = self;
         workload["metadata"]["annotations"][TEMPLATE_WRITTEN] =
-            format!("{template}/{metadata}/{generation}").into();
+            format!("{template}/{metadata}/{generation}/{image}").into();
     }
+}
+
+fn garage_image(workload: &Value) -> Option<&str> {
+    let mut containers = workload["spec"]["template"]["spec"]["containers"].as_array()?.iter();
+    containers.find(|container| container["name"] == "garage")?["image"].as_str()
+}
+
+/// Garage's image as the operator wrote it, given the one that is `stored` in the workload. A policy may have replaced its registry
+/// or its tag. An image of another version comes from another writer, and counts as it is.
+pub(crate) fn written_image(workload: &ObjectMeta, stored: &str) -> String {
+    let written = workload.annotations.as_ref().and_then(|all| Written::read(all.get(TEMPLATE_WRITTEN)?));
+    let is_same_garage = |image: &String| {
+        Version::of_image(stored).is_none_or(|version| Some(version) == Version::of_image(image))
+    };
+    written.map(|it| it.image).filter(is_same_garage).unwrap_or_else(|| stored.to_owned())
 }
 
 /// A workload that does not exist yet, as it is created.
@@ -74,15 +94,22 @@ pub(crate) fn created(mut workload: Object) -> Object {
 
 /// Gives a DaemonSet or StatefulSet the wanted template, labels and annotations. Returns whether it has to be written.
 pub(crate) fn update(workload: &mut Value, mut wanted: Value, problems: &mut Vec<Problem>) -> bool {
-    let written = Written::read(workload);
+    let written = workload["metadata"]["annotations"][TEMPLATE_WRITTEN].as_str().and_then(Written::read);
     mark_edited_metadata(workload, &mut wanted, written.as_ref());
     let generation = workload["metadata"]["generation"].as_i64().unwrap_or_default();
-    let was_written_for = |generation| written == Some(Written::of(&wanted, generation));
+    let was_written_for = |generation| written.as_ref() == Some(&Written::of(&wanted, generation));
     let has_template = has_template(workload, &wanted);
     let is_admitted = !has_template && generation > 0 && was_written_for(generation);
     let lost = lost_field(workload, &wanted).filter(|_| is_admitted);
     let maps = ["labels", "annotations"];
-    let has_metadata = maps.iter().all(|map| has_texts(&workload["metadata"][map], &wanted["metadata"][map]));
+    // Once the operator has written them, a policy may overwrite the values that are not its own.
+    let was_written = written.as_ref().is_some_and(|it| was_written_for(it.generation));
+    let has_metadata = maps.iter().all(|map| {
+        wanted["metadata"][map].as_object().into_iter().flatten().all(|(key, value)| {
+            let stored = workload["metadata"][map].get(key);
+            stored == Some(value) || stored.is_some() && was_written && !key.starts_with(PREFIX)
+        })
+    });
     if has_metadata && (has_template || is_admitted && lost.is_none()) {
         return false;
     }
@@ -108,6 +135,10 @@ pub(crate) fn update(workload: &mut Value, mut wanted: Value, problems: &mut Vec
 fn lost_field(found: &Value, wanted: &Value) -> Option<String> {
     if found["spec"]["updateStrategy"]["type"] != "OnDelete" {
         return Some("updateStrategy".to_owned());
+    }
+    let version = |workload| garage_image(workload).and_then(Version::of_image);
+    if version(wanted).is_some() && version(wanted) != version(found) {
+        return Some("the tag of Garage's image".to_owned());
     }
     let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
     let of_maps = [("metadata", "labels"), ("metadata", "annotations"), ("spec", "nodeSelector")]

@@ -15,8 +15,10 @@ pub(crate) enum Cause {
     DeletedClaim,
     /// Garage may have deleted files that only its running process still has open.
     DeletedFiles,
-    /// Something that a new Pod needs is missing, or the API server would refuse that Pod.
+    /// Something that a new Pod needs is missing.
     Missing,
+    /// The API server would refuse a new Pod.
+    Refused,
     /// The scheduling rules of a new Pod exclude its Node. Holding the member is a way to move it.
     Placement,
     /// Its Node is cordoned or tainted. That is how a drain begins, so it keeps only the operator from restarting the member.

@@ -342,6 +342,39 @@ fn what_a_policy_makes_of_the_template_is_current_and_a_later_edit_is_still_undo
 }
 
 #[test]
+fn a_rewritten_image_is_not_taken_for_the_wanted_one_and_a_lost_tag_is_named() {
+    let mut world = site(&json!({"image": null}));
+    let image =
+        |spec: &mut Value, new: String| spec["template"]["spec"]["containers"][0]["image"] = new.into();
+    let mirror = |spec: &mut Value| {
+        image(
+            spec,
+            format!("mirror.test/{}", spec["template"]["spec"]["containers"][0]["image"].as_str().unwrap()),
+        )
+    };
+    edit_template(&mut world, mirror);
+    assert!(admit(&mut world, mirror) <= 2);
+    assert_eq!(outdated(&world), 0);
+    let digest = |spec: &mut Value| image(spec, format!("garage@sha256:{}", "0".repeat(64)));
+    edit_template(&mut world, digest);
+    admit(&mut world, digest);
+    let step = world.plan();
+    assert!(
+        step.condition.unwrap().message.contains("the tag of Garage's image")
+            && step.rolling.unwrap().members.is_none()
+    );
+}
+
+#[test]
+fn a_label_of_the_workload_that_a_policy_overwrites_causes_no_write() {
+    let mut world = site(&json!({}));
+    world.edit(Kind::DaemonSet, SET, |set| {
+        set["metadata"]["labels"]["app.kubernetes.io/name"] = "shop".into()
+    });
+    assert_eq!(world.plan().actions, []);
+}
+
+#[test]
 fn a_policy_that_removes_a_guard_is_named_until_it_is_gone() {
     let policy = |spec: &mut Value| spec["template"]["spec"]["schedulingGates"] = json!([]);
     let mut world = site(&json!({}));
@@ -368,6 +401,15 @@ fn a_pod_whose_annotations_a_policy_has_replaced_is_current_until_the_template_c
         pod["metadata"]["annotations"] = json!({"owner": "storage"});
         pod["metadata"]["labels"]["pod-template-generation"] = "2".into();
     });
+    revise(&mut world, "2");
+    let gate = json!([{"name": holdfast_crds::names::SCHEDULING_GATE}]);
+    world.edit(Kind::Pod, &name, |pod| pod["spec"]["schedulingGates"] = gate.clone());
+    let release = world
+        .plan()
+        .actions
+        .into_iter()
+        .find(|it| matches!(it, Action::Patch { target, .. } if target.name == name));
+    world.perform(&release.expect("the gate is removed"));
     for (revision, expected) in [("2", 0), ("3", 1)] {
         revise(&mut world, revision);
         assert_eq!(outdated(&world), expected);

@@ -3,14 +3,16 @@
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::placement::occupied_nodes;
+use holdfast_crds::units::amount;
 use holdfast_reconciler::admission::Freed;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::helper::Nodes;
 use super::member::Member;
-use super::{helper, kept, plan, storage};
+use super::{Selection, helper, kept, plan, storage};
 use crate::Failure;
 use crate::backend::swap::{Disks, Preview, Swap};
 use crate::cluster::{Cluster, Site};
@@ -131,18 +133,47 @@ pub async fn check(
     Ok(helper::check(&member.workload, &member.mounted, swap, &nodes(site, swap, machine), image))
 }
 
-/// H50: asks the API server whether it would admit each new claim in place of the old one. Returns its first refusal.
-pub async fn refusal(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Option<String>, Failure> {
-    let member = Member::read(api, site, swap.member).await?;
-    for mounted in member.selected(swap.new) {
-        let old: Option<PersistentVolumeClaim> = api.get(&mounted.claim).await?;
+/// H50: asks the API server whether it would admit the new claims in place of the old ones. Returns its first refusal.
+pub(super) async fn refusal_of(
+    api: &Cluster,
+    member: &Member,
+    selection: &Selection,
+) -> Result<Option<String>, Failure> {
+    let mut pairs = Vec::new();
+    for mounted in member.selected(selection) {
         // A claim that the operator does not manage is created again as it is.
         let Ok(new) = member.empty_claim(mounted, plan::Found::default()) else { continue };
+        let old: Option<PersistentVolumeClaim> = api.get(&mounted.claim).await?;
         if let Some(why) = api.refusal(&new, old.as_ref().map_or(Freed::Nothing, Freed::Claim)).await {
             return Ok(Some(format!("the new claim {} ({why})", mounted.claim)));
         }
+        pairs.extend(old.map(|old| (new, old)));
     }
-    Ok(None)
+    let (new, old): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+    let Some((new, old)) = as_one(&new).zip(as_one(&old)) else { return Ok(None) };
+    // A limit for the size of each claim does not apply to their sum.
+    let why = api.refusal(&new, Freed::Claim(&old)).await.filter(|why| why.starts_with("exceeded quota"));
+    Ok(why.map(|why| format!("the new claims together ({why})")))
+}
+
+/// The same for a replacement.
+pub async fn refusal(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Option<String>, Failure> {
+    refusal_of(api, &Member::read(api, site, swap.member).await?, swap.new).await
+}
+
+/// One claim that takes as much of a quota for storage as these do; `None` unless there are several of one class.
+pub(super) fn as_one(claims: &[PersistentVolumeClaim]) -> Option<PersistentVolumeClaim> {
+    let [first, _, ..] = claims else { return None };
+    let class = |claim: &PersistentVolumeClaim| claim.spec.as_ref()?.storage_class_name.clone();
+    let size = |claim: &PersistentVolumeClaim| {
+        amount(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+    };
+    let billionths: i128 =
+        claims.iter().map(|claim| size(claim).filter(|_| class(claim) == class(first))).sum::<Option<_>>()?;
+    let mut one = first.clone();
+    let requests = one.spec.as_mut()?.resources.as_mut()?.requests.as_mut()?;
+    requests.insert("storage".to_owned(), Quantity((billionths / 1_000_000_000).to_string()));
+    Some(one)
 }
 
 /// A volume that is not empty may be the storage of a kept volume or of another member. Deleting its claim must not erase that.

@@ -56,14 +56,8 @@ pub fn check(
 ) -> Value {
     let template = json!(workload.spec.as_ref().map(|spec| &spec.template.spec));
     let mut spec = spec(workload, "", New::All, image);
-    let scheduling = [
-        "affinity",
-        "tolerations",
-        "topologySpreadConstraints",
-        "priorityClassName",
-        "schedulerName",
-        "runtimeClassName",
-    ];
+    let scheduling =
+        ["affinity", "tolerations", "topologySpreadConstraints", "schedulerName", "runtimeClassName"];
     for field in scheduling {
         spec[field] = template[field].clone();
     }

@@ -214,6 +214,12 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
         let _ = writeln!(text, "  {}: {}", mounted.claim, describe(step));
     }
     print(&text)?;
+    if let Some(what) = Box::pin(super::fresh::refusal_of(api, &held.member, new)).await? {
+        let what = format!(
+            "nothing was changed, because the API server would refuse {what}; change the site's spec, or that policy or quota"
+        );
+        return Err(Failure::with(code::ACT, what));
+    }
     // The warning is no reason to require the permission to list volumes.
     let volumes = api.volumes().await.unwrap_or_default();
     for (_, step) in steps {

@@ -339,6 +339,16 @@ fn the_check_is_scheduled_as_garage_would_be() {
     );
 }
 
+#[test]
+fn the_claims_of_one_class_are_also_tried_as_their_sum() {
+    let claim = |class: &str, size: &str| -> PersistentVolumeClaim {
+        from_value(json!({"spec": {"storageClassName": class, "resources": {"requests": {"storage": size}}}}))
+            .unwrap()
+    };
+    assert_eq!(fresh::as_one(&[claim("a", "1Ki"), claim("a", "2k")]), Some(claim("a", "3024")));
+    assert_eq!(fresh::as_one(&[claim("a", "1Ki"), claim("b", "2k")]), None);
+}
+
 fn plain_volume(name: &str, phase: &str, annotations: &Value) -> PersistentVolume {
     from_value(json!({"metadata": {"name": name, "annotations": annotations}, "status": {"phase": phase},
         "spec": {"storageClassName": "local", "capacity": {"storage": "5Gi"}, "claimRef": {"namespace": "objects", "name": "mine"}}}))
