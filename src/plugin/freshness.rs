@@ -52,17 +52,22 @@ impl<'a> Checker<'a> {
 
     /// A site that was read after its operator was checked. A check that cannot be made is a failure.
     pub async fn site(&mut self, name: &str) -> Result<Site, Failure> {
-        self.site_or_advice(
+        Box::pin(self.site_or_advice(
             name,
             "Ask for the roles that 'Roles for users' in the manual lists for this command",
-        )
+        ))
         .await
     }
 
     /// The same for `wait`, which changes nothing and so can do without the check.
     pub async fn site_to_wait_for(&mut self, name: &str) -> Result<Site, Failure> {
-        self.site_or_advice(name, "To wait without this check, use `kubectl holdfast wait --trust-status`")
-            .await
+        Box::pin(
+            self.site_or_advice(
+                name,
+                "To wait without this check, use `kubectl holdfast wait --trust-status`",
+            ),
+        )
+        .await
     }
 
     async fn site_or_advice(&mut self, name: &str, advice: &str) -> Result<Site, Failure> {

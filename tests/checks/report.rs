@@ -53,7 +53,7 @@ async fn run_garage(level: &str, folder: &Path) -> (String, Vec<String>) {
         match call("GetClusterStatus", Value::Null).await {
             Ok(status) => break status,
             Err(error) => {
-                assert!(garage.is_running(), "{error}: {:?}", std::fs::read_to_string(garage.log()))
+                assert!(garage.is_running(), "{error}: {:?}", std::fs::read_to_string(garage.log()));
             }
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

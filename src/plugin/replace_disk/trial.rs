@@ -49,8 +49,8 @@ impl Trial<'_> {
     /// Creates the Pod and the new claims as dry runs.
     pub async fn ask_admission(&self) -> Result<(), Failure> {
         let Some(spec) = self.spec().await? else { return Ok(()) };
-        let running = self.site.machines.pods.iter().filter(|pod| is_pod_of(pod, &self.record.member));
-        let freed = running.filter_map(|pod| pod.spec.as_ref()).next().map_or(Freed::Nothing, Freed::Pod);
+        let mut running = self.site.machines.pods.iter().filter(|pod| is_pod_of(pod, &self.record.member));
+        let freed = running.find_map(|pod| pod.spec.as_ref()).map_or(Freed::Nothing, Freed::Pod);
         let refusal = match Box::pin(self.api.refusal(&check::pod(self.record, spec)?, freed)).await {
             Some(why) => Some(format!("the Pod that works on its disks ({why})")),
             None => Box::pin(self.record.swap().refusal(self.api, self.site)).await?,
