@@ -742,7 +742,7 @@ table! {
             "Wait a few seconds. If this persists, NodeLocalPoolsReady shows what is missing.";
         RollingOut False Working
             "A member is restarting or catching up on missed writes. The next member waits for it, with no time limit."
-            "Wait. If the member does not come back, NodeLocalPoolsReady shows what is missing. Reverting the change restarts the member again.";
+            "Wait, unless the message names something to fix. If the member does not come back, NodeLocalPoolsReady shows what is missing. Reverting the change restarts the member again.";
         Waiting False Waiting
             "Some members run an older configuration or have yet to restart, and the next one cannot restart yet. The message says why."
             "Finish or fix what the message names. The rollout then continues automatically.";

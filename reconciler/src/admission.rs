@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_crds::conditions::cut;
 use holdfast_crds::units::amount;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The count of one object, in the unit of [`amount`].
 const ONE: i128 = 1_000_000_000;
-const LONGEST: usize = 512;
+/// The bytes of a refusal that are quoted. Pod Security needs about 900 to list what a Pod without any settings lacks.
+const LONGEST: usize = 1200;
 
 /// The object that is deleted before the new one is created, and whose share of a quota the new one therefore gets.
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +42,7 @@ pub fn refusal(error: &kube::Error, freed: Freed<'_>) -> Option<String> {
     let fits =
         why.strip_prefix("exceeded quota: ").is_some_and(|excess| exceeds(excess, freed) != Some(true));
     let words: Vec<&str> = why.split_whitespace().collect();
-    (is_refused && !fits).then(|| words.join(" ").trim_end_matches('.').chars().take(LONGEST).collect())
+    (is_refused && !fits).then(|| cut(words.join(" ").trim_end_matches('.').to_owned(), LONGEST))
 }
 
 /// Whether the quota is still exceeded without the freed object. The text is `NAME, requested: A=1, used: A=3, limited: A=3`.
@@ -155,6 +157,12 @@ mod tests {
         ] {
             assert_eq!(answer(code, message, Freed::Nothing).as_deref(), expected, "{message}");
         }
+    }
+
+    #[test]
+    fn a_long_refusal_shows_that_it_was_cut() {
+        let quoted = answer(403, &"forbidden ".repeat(1000), Freed::Nothing).unwrap();
+        assert!(quoted.ends_with('…') && quoted.len() <= LONGEST, "{quoted}");
     }
 
     fn is_exceeded(freed: Freed<'_>, resource: &str, [requested, used, limited]: [&str; 3]) -> bool {

@@ -83,7 +83,7 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
             .await?;
     }
     policies::mutate(&bed, &site.namespace, SANDBOX_IMAGE).await?;
-    // It has room for one more Pod, and for no further claim.
+    // It allows one more Pod, and no further claim.
     let mut quota = json!({"pods": "4", "persistentvolumeclaims": "6", "requests.storage": "18Gi"});
     policies::set_quota(&bed, &site.namespace, &quota).await?;
 

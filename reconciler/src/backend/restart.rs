@@ -157,7 +157,9 @@ fn missing_claim(view: &KubernetesView, member: &MemberName, template: &PodSpec)
 /// N159: what the API server has answered to a dry run of the next Pod.
 fn refused(view: &KubernetesView, member: &MemberName) -> Option<String> {
     let why = view.refused_pods.get(&next_pod::key(member))?;
-    Some(format!("the API server would refuse its new Pod ({why}); change the spec, or that policy or quota"))
+    Some(format!(
+        "the API server would refuse its new Pod ({why}); change the spec, or that policy or quota (see 'Clusters with policies' in the manual)"
+    ))
 }
 
 fn missing_reference(view: &KubernetesView, template: &PodSpec) -> Option<String> {

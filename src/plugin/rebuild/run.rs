@@ -80,7 +80,7 @@ async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Res
     for permission @ (verb, resource, _) in needed {
         if !api.may(permission).await? {
             return Err(Failure::error(format!(
-                "you may not {verb} {resource}, which a rebuild needs; nothing was changed"
+                "you may not {verb} {resource}, which a rebuild needs; nothing was changed. See 'Roles for users' in the manual"
             )));
         }
     }

@@ -240,7 +240,7 @@ impl Start<'_> {
         for permission @ (verb, resource, _) in needed {
             if !self.api.may(permission).await? {
                 return Err(Failure::error(format!(
-                    "you may not {verb} {resource}, which this replacement needs; nothing was changed"
+                    "you may not {verb} {resource}, which this replacement needs; nothing was changed. See 'Roles for users' in the manual"
                 )));
             }
         }

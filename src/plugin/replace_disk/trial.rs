@@ -107,7 +107,7 @@ impl Trial<'_> {
             match State::of(Some(&pod), CONTAINER) {
                 State::Passed => break Ok(None),
                 State::NoImage(_) => break Err(state::no_image(&pod, CONTAINER)),
-                // The kubelet had no room for the Pod.
+                // The kubelet rejected the Pod for lack of resources.
                 State::Failed(why) if !has_ended => {
                     break Ok(Some(format!("Node {node} did not run its Pod ({why})")));
                 }

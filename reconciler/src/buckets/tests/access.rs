@@ -539,17 +539,17 @@ fn a_renamed_key_finds_the_credentials_of_its_earlier_name_after_a_rebuild() {
 
 #[test]
 fn a_new_key_gets_its_expiry_from_the_spec_alone() {
-    let hour = Some(Time::new(now()).plus_seconds(3600));
+    let hour = Time::new(now()).plus_seconds(3600);
     let copied = |spec: Value, old, new| {
         let [old, new] = [old, new].map(|expiration| KeyInfo { expiration, ..KeyInfo::default() });
         rotation::copy(&key_k("a/app", spec), &old, &new).iter().map(ToString::to_string).collect::<String>()
     };
     // Another Kubernetes cluster has begun the overlap, or the key was revoked.
-    for old in [hour, Some(key::suspended())] {
+    for old in [Some(hour), Some(key::suspended())] {
         assert_eq!(copied(json!({}), old, None), "");
     }
     assert!(copied(json!({}), None, Some(key::suspended())).contains("expiry to never"));
-    assert!(copied(json!({"expiresAt": hour}), None, None).contains(&hour.unwrap().to_string()));
+    assert!(copied(json!({"expiresAt": hour}), None, None).contains(&hour.to_string()));
 }
 
 #[test]

@@ -76,7 +76,9 @@ fn two_kubernetes_clusters_do_not_keep_replacing_each_others_uids() {
 fn a_key_with_evidence_under_another_cluster_is_foreign() {
     let elsewhere = |own: &[&str]| {
         let mut foreign = entries("garage/other", &["key a/app L revision=1 previous=K", "salt keys theirs"]);
-        foreign.iter_mut().for_each(|stored| stored.token.push('f'));
+        for stored in &mut foreign {
+            stored.token.push('f');
+        }
         Ledger::new(&cluster(), [foreign, entries("garage/garage", own)].concat())
     };
     let (mut world, key) = (having(World::tenants(), ("c1", -9), ("n1", -5)), key_k("a/app", json!({})));

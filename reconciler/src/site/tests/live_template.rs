@@ -327,7 +327,10 @@ fn what_a_policy_makes_of_the_template_is_current_and_a_later_edit_is_still_undo
         |spec| spec["template"]["spec"]["imagePullSecrets"] = json!([{"name": "registry"}]),
         |spec| spec["template"]["metadata"]["labels"]["team"] = "storage".into(),
         |spec| {
-            spec["template"]["spec"]["containers"].as_array_mut().unwrap().insert(0, json!({"name": "proxy"}))
+            spec["template"]["spec"]["containers"]
+                .as_array_mut()
+                .unwrap()
+                .insert(0, json!({"name": "proxy"}));
         },
     ];
     for policy in policies {
@@ -350,7 +353,7 @@ fn a_rewritten_image_is_not_taken_for_the_wanted_one_and_a_lost_tag_is_named() {
         image(
             spec,
             format!("mirror.test/{}", spec["template"]["spec"]["containers"][0]["image"].as_str().unwrap()),
-        )
+        );
     };
     edit_template(&mut world, mirror);
     assert!(admit(&mut world, mirror) <= 2);
@@ -369,7 +372,7 @@ fn a_rewritten_image_is_not_taken_for_the_wanted_one_and_a_lost_tag_is_named() {
 fn a_label_of_the_workload_that_a_policy_overwrites_causes_no_write() {
     let mut world = site(&json!({}));
     world.edit(Kind::DaemonSet, SET, |set| {
-        set["metadata"]["labels"]["app.kubernetes.io/name"] = "shop".into()
+        set["metadata"]["labels"]["app.kubernetes.io/name"] = "shop".into();
     });
     assert_eq!(world.plan().actions, []);
 }
@@ -393,7 +396,7 @@ fn a_pod_whose_annotations_a_policy_has_replaced_is_current_until_the_template_c
     let mut world = site(&json!({}));
     let revise = |world: &mut World, revision: &str| {
         world.edit(Kind::DaemonSet, SET, |set| {
-            set["metadata"]["annotations"]["deprecated.daemonset.template.generation"] = revision.into()
+            set["metadata"]["annotations"]["deprecated.daemonset.template.generation"] = revision.into();
         });
     };
     let name = world.of(Kind::Pod)[0]["metadata"]["name"].as_str().unwrap().to_owned();

@@ -167,7 +167,7 @@ impl Filter {
         }
     }
 
-    /// Writes the headers anew, so that nothing remains which was not understood.
+    /// Rewrites the headers, so that nothing remains that was not understood.
     fn headers(&self, text: &str) -> String {
         let each = self.header.captures_iter(text).map(|header| {
             let value = header.get(2).filter(|_| HEADERS.contains(&&header[1]));
