@@ -15,7 +15,7 @@ use holdfast_tests::webhook_client::WebhookClient;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-/// Metrics that this site does not have, with the reasons. The suite `operate` finds those of members and buckets.
+/// Metrics that this site does not have, with the reasons. The suites `operate` and `buckets` find those of members, buckets and keys.
 const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_deferred_since_timestamp_seconds", "there only while a node is deferred"),
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
@@ -31,6 +31,7 @@ const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_bucket_objects", "there only with a GarageBucket"),
     ("garage_holdfast_bucket_quota_size_bytes", "there only with a GarageBucket"),
     ("garage_holdfast_bucket_quota_objects", "there only with a GarageBucket"),
+    ("garage_holdfast_buckets_unowned_keys", "there only after the keys of a site were listed"),
 ];
 
 /// Panels that are empty here although their metrics exist, with the reasons.
