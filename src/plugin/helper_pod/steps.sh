@@ -32,6 +32,7 @@ require_disk() {
   [ -f "$node/etc/fstab" ] || return 0
   while read -r source point _ || [ -n "$source" ]; do
     case $source:$point in \#* | *: | *:/) continue ;; esac
+    point=$(printf '%s' "$point" | sed 's/\\040/ /g')
     case $1/ in "${point%/}"/*) ;; *) continue ;; esac
     [ -d "$node$point" ] && [ "$(mount_of 1 "$node$point")" != "$(mount_of 1 "$node$point/..")" ] ||
       refuse "No disk is mounted for $1: /etc/fstab lists $point, which is not mounted. $advice"
@@ -43,9 +44,19 @@ require_identity() {
 require_no_identity() {
   [ ! -e "$1/node_key" ] || refuse "The old metadata disk is still mounted at $1. Mount the new one first."
 }
-# Garage puts one of these files into each directory that it uses.
+# The name of a block begins with 64 hexadecimal digits.
 require_unused() {
-  [ ! -e "$1/node_key" ] && [ ! -e "$1/garage-marker" ] || refuse "$1 contains files of Garage, so it is not a new disk."
+  used="$1 contains files of Garage, so it is not a new disk."
+  for name in node_key garage-marker db.lmdb db.sqlite db.fjall; do
+    [ ! -e "$1/$name" ] || refuse "$used"
+  done
+  for directory in "$1"/[0-9a-f][0-9a-f]/[0-9a-f][0-9a-f]; do
+    for file in "$directory"/*; do
+      name=${file##*/}
+      digits=${name%%[!0-9a-f]*}
+      [ "${#digits}" != 64 ] || refuse "$used"
+    done
+  done
 }
 mark() { [ -e "$1/.garage-volume-id" ] || touch "$1/.garage-volume-id"; }
 move_database() {

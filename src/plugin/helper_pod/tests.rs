@@ -47,19 +47,24 @@ impl Program {
     }
 }
 
-fn on_directory(step: fn(String) -> Step, directory: &Path) -> Result<String, String> {
+fn on_directory(program: Program, step: fn(String) -> Step, directory: &Path) -> Result<String, String> {
     let steps = vec![step(directory.to_str().unwrap().to_owned())];
-    Program::Own.run(&Task::Prepare { node: String::new(), steps }, directory)
+    program.run(&Task::Prepare { node: String::new(), steps }, directory)
 }
 
 #[test]
 fn a_disk_with_blocks_or_a_database_is_not_new_even_without_its_marker() {
-    for file in [format!("0a/0b/{}.zst", "0".repeat(64)), "db.sqlite".to_owned()] {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir_all(folder.path().join("0a/0b")).unwrap();
-        on_directory(Step::RequireUnused, folder.path()).unwrap();
-        fs::write(folder.path().join(file), "x").unwrap();
-        assert!(on_directory(Step::RequireUnused, folder.path()).unwrap_err().contains("not a new disk"));
+    let block = format!("0a/0b/{}", "0".repeat(64));
+    for file in [&format!("{block}.zst"), &block, "db.sqlite", "db.lmdb", "db.fjall"] {
+        for program in BOTH {
+            let folder = tempfile::tempdir().unwrap();
+            let check = || on_directory(program, Step::RequireUnused, folder.path());
+            fs::create_dir_all(folder.path().join("0a/0b")).unwrap();
+            fs::write(folder.path().join("0a/0b/0a-notes"), "x").unwrap();
+            check().unwrap();
+            fs::write(folder.path().join(file), "x").unwrap();
+            assert!(check().is_err_and(|why| why.contains("not a new disk")), "{program:?} {file}");
+        }
     }
 }
 
@@ -71,7 +76,7 @@ fn a_database_that_is_open_in_another_container_is_not_touched() {
     use nix::libc;
     let folder = tempfile::tempdir().unwrap();
     let file = fs::File::create(folder.path().join("db.sqlite")).unwrap();
-    on_directory(Step::RequireStopped, folder.path()).unwrap();
+    on_directory(Program::Own, Step::RequireStopped, folder.path()).unwrap();
     let lock = libc::flock {
         l_type: libc::F_WRLCK.try_into().unwrap(),
         l_whence: 0,
@@ -80,5 +85,9 @@ fn a_database_that_is_open_in_another_container_is_not_touched() {
         l_pid: 0,
     };
     fcntl(&file, FcntlArg::F_OFD_SETLK(&lock)).unwrap();
-    assert!(on_directory(Step::RequireStopped, folder.path()).unwrap_err().contains("Garage is running"));
+    assert!(
+        on_directory(Program::Own, Step::RequireStopped, folder.path())
+            .unwrap_err()
+            .contains("Garage is running")
+    );
 }

@@ -187,6 +187,11 @@ fn a_mount_point_on_another_disk_is_recognized_by_fstab() {
     for ran in each(&format!("{fstab}; disk /srv; disk /srv/data"), &pool(META, DATA), New::All, &[]) {
         ran.left(&MARKERS);
     }
+    let with_space =
+        r"printf '%s\n' 'x /srv/new\040disk ext4' >node/etc/fstab; disk /srv; mkdir 'node/srv/new disk'";
+    for ran in each(with_space, &pool(META, "/srv/new disk"), New::All, &[]) {
+        ran.refused("/etc/fstab lists /srv/new disk, which is not mounted", &[]);
+    }
 }
 
 #[test]
