@@ -123,10 +123,10 @@ pub(super) async fn adopt_key(
     found: &Found,
     status: GarageKeyStatus,
 ) -> Result<bool, Failure> {
+    let is_imported = found.basis == Basis::Credentials && found.is_known;
     match try_adopt(run, connection, found, status).await? {
         None => Ok(true),
-        Some(_) if evidence::wants_new(&run.object) && found.basis != Basis::Credentials => Ok(false),
-        Some(_) if evidence::wants_new(&run.object) && !found.is_known => Ok(false),
+        Some(_) if evidence::wants_new(&run.object) && !is_imported => Ok(false),
         Some(question) => Err(question),
     }
 }

@@ -188,7 +188,7 @@ pub(super) async fn namesake(
     }
     // A site that was renamed may have another RPC secret, and then derives other credentials. Handles share a Garage on purpose.
     if connection.named.spec.connect_to.is_none() {
-        let name = holdfast_crds::buckets::Name::of(&run.object);
+        let name = Name::of(&run.object);
         all.extend(ledger.keys_elsewhere(&name).map(|id| Evidence::confirmed(&run.object, id)));
     }
     let (found, _) = look_up(run, connection, all).await?;
