@@ -5,10 +5,10 @@ use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::conditions::AccessReason;
 use holdfast_crds::status::Time;
 
-use super::Failure;
 use super::directory::{Directory, Indexed};
 use super::evidence::{Elsewhere, Ledger, Subject, ask, is_confirmed};
 use super::tenancy::Held;
+use super::{Failure, record};
 
 /// How an object has found a bucket or key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,8 +150,15 @@ impl Objection {
 
 /// B23: a key that another GarageCluster may use is deleted only after a confirmation.
 pub(crate) fn check_deletion(key: &GarageKey, ledger: &Ledger, directory: &Directory) -> Result<(), Failure> {
-    let instead = "To leave it to that one, set spec.deletionPolicy to Retain";
-    key.ids().try_for_each(|id| check_unshared(key, id, instead, ledger, directory))
+    let exists =
+        directory.find::<GarageKey>(&Name::of(key)).is_some_and(|it| it.metadata.uid == key.metadata.uid);
+    let instead = if exists {
+        "To leave it to that one, set spec.deletionPolicy to Retain".to_owned()
+    } else {
+        let record = record::name::<GarageKey>(&key.cluster(), key.id().unwrap_or_default());
+        format!("To leave it to that one, delete its record, the Secret {record}")
+    };
+    key.ids().try_for_each(|id| check_unshared(key, id, &instead, ledger, directory))
 }
 
 /// The same for the key that a rotation has replaced.

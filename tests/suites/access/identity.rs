@@ -9,7 +9,7 @@ use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
 use super::tenant::{Shared, accepted, handle, refused, secret, with};
-use crate::buckets::support::{BUCKET, CLUSTER, GRANT, KEY, Result, object, text, writer_of};
+use crate::buckets::support::{BUCKET, CLUSTER, GRANT, KEY, Result, eventually, object, text, writer_of};
 
 const RPC_SECRET: [u8; 32] = [0xab; 32];
 
@@ -69,6 +69,7 @@ pub async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Be
             key("shop", "nas-b", json!({})),
             key("till", "nas-b", json!({})),
             key("copy", "nas-b", import),
+            key("left", "nas-b", json!({"deletionPolicy": "Retain"})),
         ])
         .await?;
     for name in ["twins/shop", "twins/till", "twins/copy"] {
@@ -96,6 +97,8 @@ pub async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Be
     // The first cluster still uses that key, and writes its evidence again. An edit of the handle has the ledger read.
     add_entry(&world, &format!("twins/nas-a key twins/till {}", first[1])).await?;
     add_entry(&world, &format!("twins/nas-a key twins/other {shared}")).await?;
+    let left = id(&world, "twins/left").await?;
+    add_entry(&world, &format!("twins/nas-a key twins/third {left}")).await?;
     world
         .patch(CLUSTER, "twins/nas-b", json!({"spec": {"s3Api": {"publicEndpoint": "https://nas.example"}}}))
         .await?;
@@ -115,7 +118,32 @@ pub async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Be
     assert!(world.has_key(&first[2]).await?);
     world.bed.shell(&deletion).await?;
     world.gone(KEY, "twins/till").await?;
-    refused(&till).await
+    refused(&till).await?;
+    a_record_deletes_a_shared_key_only_after_a_confirmation(&world, &left).await
+}
+
+/// The record is that of a deleted key whose heir has disappeared before it took over.
+async fn a_record_deletes_a_shared_key_only_after_a_confirmation(world: &Shared, id: &str) -> TestResult {
+    world.delete(KEY, "twins/left").await?;
+    world.gone(KEY, "twins/left").await?;
+    let name = format!("garagekey-record-{}", holdfast_crds::names::h32(&format!("nas-b\0{id}")));
+    let mut record: Value =
+        serde_json::from_str(&world.data(&format!("twins/{name}")).await?["record.json"])?;
+    record["deleted"] = true.into();
+    let patch = json!({"stringData": {"record.json": record.to_string()}}).to_string();
+    world.bed.kubectl(&["-n", "twins", "patch", "secret", &name, "--patch", &patch]).await?;
+    let question = eventually("a decision about the key", || async {
+        if !world.has_key(id).await? {
+            return Ok(None);
+        }
+        let selector = "--field-selector=involvedObject.name=left,reason=KeyShared";
+        let notes = ["-n", "twins", "get", "events", selector, "-o", "jsonpath={.items[0].message}"];
+        Ok(Some(world.bed.kubectl(&notes).await?))
+    });
+    let question = question.await?.ok_or("the key was deleted without a confirmation")?;
+    assert!(world.admin_get(&format!("GetKeyInfo?id={id}")).await?["expiration"].is_null());
+    world.bed.shell(question.split_once("run: ").unwrap().1).await?;
+    world.key_deleted(id).await
 }
 
 pub async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: Arc<Bed>) -> TestResult {

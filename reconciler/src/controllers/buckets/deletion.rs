@@ -4,7 +4,8 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey};
 
 use super::connect::Connection;
 use super::session::Session;
-use super::{Kind, handover};
+use super::{Kind, handover, ledger};
+use crate::buckets::adoption::check_deletion;
 use crate::buckets::evidence::Subject;
 use crate::buckets::handover::Heir;
 use crate::buckets::{Failure, key};
@@ -13,6 +14,13 @@ use crate::garage::buckets::{Call, KeyBucket, Reply};
 
 /// How many permissions are revoked one by one when Garage does not delete a key.
 const FEW: usize = 20;
+
+/// Fails if the ledger says that another GarageCluster may use the key (B23). A ledger that cannot be read delays no revocation (B16).
+pub(super) async fn check_unshared(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
+    let (shared, connection) = (session.shared, session.connect().await?);
+    let Ok((_, ledger)) = Box::pin(ledger::recent(session, &connection)).await else { return Ok(()) };
+    shared.decide(|directory| check_deletion(key, &ledger, directory))
+}
 
 /// Ends the access of a key, without deleting it.
 pub(super) async fn suspend(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
@@ -30,6 +38,7 @@ pub(super) async fn suspend(session: &mut Session<'_>, key: &GarageKey) -> Resul
 
 /// Deletes every ID of a key, and its record. If another object asks for the key, it only lets it expire, and returns that object.
 pub(super) async fn finish(session: &mut Session<'_>, key: &GarageKey) -> Result<Option<Heir>, Failure> {
+    check_unshared(session, key).await?;
     let (shared, connection) = (session.shared, session.connect().await?);
     let (mut found, mut missing, mut unexpired) = (Vec::new(), Vec::new(), None);
     for id in key.ids() {

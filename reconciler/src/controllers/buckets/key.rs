@@ -12,8 +12,7 @@ use kube::ResourceExt as _;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, KeyRun, Managed, Run};
-use super::{adoption, credentials, deletion, handover, ledger, loss, recovery, rotation, secret};
-use crate::buckets::adoption::check_deletion;
+use super::{adoption, credentials, deletion, handover, loss, recovery, rotation, secret};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Evidence, Subject, Unstored};
 use crate::buckets::handover::{Heir, check_renamed};
@@ -168,7 +167,8 @@ impl Managed for GarageKey {
             if let Some(left) = run.grace() {
                 return Ok(Some(left));
             }
-            check_unshared(run).await?;
+            // The status below says that the key no longer works.
+            deletion::check_unshared(&mut run.session, &run.object).await?;
             if let Some(left) = run.sighting().reprieve() {
                 deletion::suspend(&mut run.session, &run.object).await?;
                 run.deleting("The key no longer works. It was deleted while the operator was down, so it is kept for 3 minutes for an object that takes over");
@@ -228,15 +228,6 @@ async fn report_expiry(run: &mut KeyRun<'_>, info: &KeyInfo) -> bool {
     )
     .await;
     true
-}
-
-/// Fails if the ledger says that another GarageCluster may use the key (B23). A ledger that cannot be read delays no revocation (B16).
-async fn check_unshared(run: &mut KeyRun<'_>) -> Result<(), Failure> {
-    let connection = run.session.connect().await?;
-    let Ok((_, ledger)) = Box::pin(ledger::recent(&mut run.session, &connection)).await else {
-        return Ok(());
-    };
-    run.shared.decide(|directory| check_deletion(&run.object, &ledger, directory))
 }
 
 /// The buckets whose GarageBucket is not back yet after a restore. Nothing is revoked on them (B19).

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::{GarageKey, Name};
+use holdfast_crds::conditions::AccessReason;
 use jiff::Timestamp;
 
 use super::connect::leaving;
@@ -60,16 +61,23 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
     if matches!(result, Ok(None)) {
         Box::pin(ledger::tidy(&mut session)).await;
     }
-    let mut attempts = lock(&shared.attempts);
     let Err(failure) = result else {
-        attempts.remove(&(Kind::Record, name.clone()));
+        lock(&shared.attempts).remove(&(Kind::Record, name.clone()));
         // A restore of Garage's metadata can bring the access back.
         return result.unwrap_or_default().or_else(|| first.revokes.then(|| shared.period()));
     };
-    let failures = &mut attempts.entry((Kind::Record, name.clone())).or_default().failures;
-    *failures = failures.saturating_add(1);
+    let failures = {
+        let mut attempts = lock(&shared.attempts);
+        let failures = &mut attempts.entry((Kind::Record, name.clone())).or_default().failures;
+        *failures = failures.saturating_add(1);
+        *failures
+    };
     if failures.is_power_of_two() {
         tracing::warn!(key = %Name::of(&first.record.object), failure.message, "a revocation is not finished; retrying");
+        // No object is left whose condition could ask.
+        if failure.reason == AccessReason::KeyShared {
+            shared.event(&first.record.object, true, failure.reason.as_str(), &failure.message).await;
+        }
     }
     Some(RETRY)
 }
