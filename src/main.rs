@@ -2,7 +2,6 @@
 
 mod cli;
 mod commands;
-mod disk_task;
 mod disks;
 mod domain;
 mod logging;

@@ -39,9 +39,18 @@ members:
   # and keeps a member that was down from deleting data that was written in the meantime. Defaults to true. Set to
   # false if the storage Nodes cannot pull that image.
   postponeLifecycle: null
-  # Let the operator create the next Pod of each member as a dry run, so that it stops no member whose Pod would be
-  # refused. Set to false if a policy lets only Kubernetes' controllers create Pods. This value is not in pools.
+  # Let the operator create Pods: the next Pod of each member as a dry run, so that it stops no member whose Pod would be
+  # refused, and those that check new disks. Set to false if a policy lets only Kubernetes' controllers create Pods; a
+  # disk replacement or a rebuild then needs the plugin running. This value is not in pools.
   dryRunPods: true
+
+# What the operator may do to cluster-wide objects during a disk replacement or a rebuild. Without these, such a step
+# waits for an administrator, or for the plugin, which uses its user's credentials.
+diskReplacement:
+  # Patch any PersistentVolume: to set its reclaim policy to Retain, and to give it back after a cancellation.
+  patchVolumes: false
+  # Taint the Node of a member as out of service, once a user who can edit the GarageCluster confirms that it is off.
+  taintNodes: false
 
 # The older name of members. If a value is set in both, members takes precedence.
 pools:

@@ -1,6 +1,8 @@
 //! The fields of a GarageCluster's status that the operator writes or reads. The operator's own additions are in
 //! [`status`](crate::status).
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,6 +15,7 @@ use crate::factor::FactorChange;
 use crate::health::{self, MemberHealth};
 use crate::rebuild::{self, MemberRebuild};
 use crate::removal::{self, MemberRemoval};
+use crate::replace_disk::KeptRecord;
 use crate::rollout::{self, MemberRollout};
 use crate::running::RunningConfig;
 use crate::schema;
@@ -132,6 +135,10 @@ pub struct GarageClusterStatus {
     /// The current or last rolling rebuild of the members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rebuild::read")]
     pub member_rebuild: Option<MemberRebuild>,
+    /// The PersistentVolumes whose claims a disk replacement has deleted, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::object")]
+    pub kept_volumes: BTreeMap<String, KeptRecord>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,

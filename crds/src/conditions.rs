@@ -190,6 +190,8 @@ reasons! {
         MemberRemoved,
         /// The rolling rebuild of the members is complete.
         MembersRebuilt,
+        /// The requested replacement of a member's disks is complete.
+        DiskReplaced,
         /// A Pod still accepts an admin or metrics token that was changed (True = bad).
         OldTokenAccepted,
         /// A GarageBucket is near a quota, or has reached it (True = bad).
@@ -724,7 +726,7 @@ reasons! {
         Completed,
         /// False: a member has its turn, or the last proof is running.
         Rebuilding,
-        /// False: the next step needs the plugin.
+        /// False: an administrator must resume it.
         Waiting,
         /// False: a member is down, or another operation has the site.
         Blocked,
@@ -737,6 +739,39 @@ reasons! {
         /// False: members differ from the spec, and no rebuild is requested.
         Incomplete,
         /// False: the token has no effect.
+        Spent,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::DiskReplaced`].
+    #[non_exhaustive]
+    ReplaceDiskReason {
+        /// True: the disks are replaced, and redundancy was verified after that.
+        Completed,
+        /// False: the same, but no proof can show that the old disks are unnecessary.
+        KeepOldDisks,
+        /// False: the operator is taking a step.
+        Replacing,
+        /// False: it has not begun, and cannot begin now.
+        Refused,
+        /// False: the member would be stopped without a proof.
+        ConfirmUnverified,
+        /// False: the member's machine may still be running.
+        ConfirmNodeIsOff,
+        /// False: the new disks must be installed.
+        ConfirmSwapped,
+        /// False: the operator may not take the next step.
+        NeedsPermission,
+        /// False: an administrator must provide something.
+        NeedsWork,
+        /// False: something is wrong.
+        Blocked,
+        /// False: the operator does not continue it.
+        Paused,
+        /// False: it was cancelled.
+        Cancelled,
+        /// False: the request has no effect.
         Spent,
     }
 }

@@ -148,6 +148,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::MembersRebuilt => {
             "The state of the rolling rebuild that `rebuild` requests. The condition is present while that annotation is set, or while the site is partly rebuilt. It never affects `Ready`."
         }
+        ConditionType::DiskReplaced => {
+            "The state of the disk replacement that `replace-disk-request` requests, or of a member's turn in a rolling rebuild. Its message names the member. It never affects `Ready`."
+        }
         ConditionType::StorageRolloutReady => {
             "Every member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
@@ -660,16 +663,16 @@ table! {
             "Nothing.";
         Rebuilding False Working
             "A member has its turn, or the last proof is running."
-            "Keep the other members running. If the command is not running, resume it with `kubectl holdfast rebuild`.";
+            "Keep the other members running. To follow it, run `kubectl holdfast rebuild`.";
         Waiting False Waiting
-            "The next step may begin. The plugin takes it, because the operator has no rights on volumes."
-            "Unless it is already running, run `kubectl holdfast rebuild`.";
+            "The operator does not continue on its own, because a turn was cancelled or an earlier release began the rebuild."
+            "To continue, run `kubectl holdfast rebuild`.";
         Blocked False Waiting
-            "No member may begin its turn now, because a member is down or another operation has not ended."
-            "Resolve what the message names. The running command then continues.";
+            "No turn can begin or continue now, for example because a member is down or another operation has not ended."
+            "Resolve what the message names. The rebuild then continues.";
         Paused False Waiting
             "The annotation `rebuild-paused` is set. The site is partly rebuilt, works normally, and allows other operations."
-            "To continue, run `kubectl holdfast rebuild --resume`, or remove the annotation in Git and run the command without that flag.";
+            "To continue, run `kubectl holdfast rebuild --resume`, or remove the annotation in Git.";
         Stalled False Act
             "The rebuild has made no progress for an hour. A member may be out of service."
             "Run `kubectl holdfast rebuild`, which resumes it or says what it is waiting for. To stop between two members, run `kubectl holdfast rebuild --pause`.";
@@ -681,6 +684,47 @@ table! {
             "To rebuild them, run `kubectl holdfast rebuild`. To go back, revert the spec first.";
         Spent False Good
             "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec."
+            "Nothing.";
+    }
+    DiskReplaced {
+        Completed True Good
+            "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status` says whether the old volumes may be deleted now."
+            "Nothing.";
+        KeepOldDisks False Act
+            "The disks are replaced, but the site acknowledged writes after one copy, so no proof can find an object that only the old disks have."
+            "Keep the old disks until you have checked that no object is missing. Then run `kubectl holdfast withdraw CLUSTER replace-disk-request`.";
+        Replacing False Working
+            "The operator is taking the step in the message."
+            "Keep the other members running. To follow it, run `kubectl holdfast wait --for replace-disk`.";
+        Refused False Act
+            "The replacement has not begun, and nothing was changed. It begins when what the message names is resolved."
+            "Follow the message; a flag that it names is an option of the request. Or end it with `kubectl holdfast cancel`.";
+        ConfirmUnverified False Act
+            "No proof can complete, so the member would be stopped without one."
+            "If its disk has failed, set the annotation in the message. If it is only restarting, wait for it.";
+        ConfirmNodeIsOff False Act
+            "The member's Node is not Ready, so Garage may still be running there."
+            "Make sure that the machine is powered off, and then set the annotation in the message.";
+        ConfirmSwapped False Act
+            "The member is out of service, and the replacement waits for its new disks."
+            "Follow the message, and then set the annotation that it names.";
+        NeedsPermission False Act
+            "The next step changes a PersistentVolume or a Node, or creates a Pod, and the chart does not allow the operator to do that."
+            "Run the command in the message, which uses your credentials, or set the chart value that it names.";
+        NeedsWork False Act
+            "The replacement waits for something that only an administrator can provide, such as a volume or a Node."
+            "Follow the message. The replacement then continues.";
+        Blocked False Act
+            "Something is wrong, and the replacement waits until that is resolved."
+            "Follow the message, or end the replacement with `kubectl holdfast cancel`.";
+        Paused False Act
+            "The operator does not continue it, because an earlier release began it or another client has changed what it relies on. Its member may be out of service."
+            "Follow the message.";
+        Cancelled False Good
+            "The replacement was cancelled. Its request has no effect until it is removed or gets another token."
+            "Nothing.";
+        Spent False Good
+            "The request was completed before, or was in the manifest that created the cluster, so it replaces nothing."
             "Nothing.";
     }
     MemberRemoved {
@@ -832,8 +876,8 @@ mod tests {
     use crate::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FullyReplicatedReason,
         IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
-        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, RolloutReason,
-        StatusPrunedReason, UnsupportedReason,
+        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason,
+        RolloutReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -869,6 +913,7 @@ mod tests {
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
             MembersRebuilt: RebuildReason;
+            DiskReplaced: ReplaceDiskReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
             ReplicationFactorRaised: FactorReason;
@@ -939,7 +984,7 @@ mod tests {
 
     #[test]
     fn a_word_finds_a_reason_in_every_condition_that_has_it_or_all_of_a_condition() {
-        assert_eq!(find("refused").len(), 6);
+        assert_eq!(find("refused").len(), 7);
         assert!(find("fullyreplicated").len() > 10);
         assert!(find("nonsense").is_empty());
     }

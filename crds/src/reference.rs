@@ -18,7 +18,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         cluster::REPLACE_DISK,
         "JSON",
-        "GarageCluster. The plan and the current step of `kubectl holdfast replace-disk`. The operator only reads its progress. Do not edit it, or add it to Git.",
+        "GarageCluster. Set by the operator: the plan and the current step of a disk replacement. Do not edit it, or add it to Git.",
     ),
     (
         cluster::RUN_CLAIM_MEMBERS,
@@ -201,6 +201,8 @@ pub fn pages() -> Result<Vec<(String, String)>, CrdError> {
         let _ = writeln!(index, "| [{kind}]({path}) | {subject} |");
         pages.push((path, kind_page(&definition, &format!("{subject}.{note}"))?));
     }
+    index.push_str("| [Operations](reference/operations.md) | Which operation may start beside which |\n");
+    pages.push(("reference/operations.md".to_owned(), crate::operation::reference_page()));
     pages.insert(0, ("reference.md".to_owned(), index));
     Ok(pages)
 }

@@ -82,6 +82,14 @@ pub enum InvalidRequest {
         /// The value as written.
         value: String,
     },
+    /// A word after the member is not a valid option.
+    #[error("the option {} cannot be read: {why}", Quoted(.word))]
+    Option {
+        /// The word as written.
+        word: String,
+        /// What is wrong with it.
+        why: String,
+    },
     /// The new replication factor is not higher than the old one.
     #[error(
         "{to} is not higher than {from}, and the factor can only be raised: for a lower one, copy the objects to a new site"

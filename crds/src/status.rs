@@ -183,6 +183,11 @@ impl NodeLocalService {
             )
     }
 
+    /// The held member's process was observed to exit, so that the others can be proven without it.
+    pub const fn is_out(&self) -> bool {
+        matches!(self.phase, ServicePhase::OutOfService) && self.garage_node_id.is_some()
+    }
+
     /// A replacement changes the member's role or its records just now.
     pub const fn moves_identity(&self) -> bool {
         matches!(self.phase, ServicePhase::Applying | ServicePhase::Settling | ServicePhase::RepairingPins)
@@ -211,6 +216,9 @@ pub struct SpentRequests {
     /// The last tokens of `rebuild` that are complete, or that the cluster was created with.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rebuilds: Vec<String>,
+    /// The same for `replace-disk-request`, as `IDENTITY` or `IDENTITY/TOKEN`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disk_replacements: Vec<String>,
 }
 
 impl SpentRequests {
@@ -229,6 +237,11 @@ impl SpentRequests {
     /// Whether this value of `rebuild` rebuilds nothing.
     pub fn is_spent_rebuild(&self, value: &str) -> bool {
         self.rebuilds.iter().any(|spent| spent == value.trim())
+    }
+
+    /// Whether this request replaces no disk.
+    pub fn has_disk_request(&self, request: &crate::replace_disk::DiskRequest) -> bool {
+        self.disk_replacements.contains(&request.key())
     }
 
     /// Whether nothing is remembered.

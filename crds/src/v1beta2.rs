@@ -419,15 +419,6 @@ impl GarageCluster {
         crate::requests::RequestToken::parse(token).ok().flatten().map(|_| token)
     }
 
-    /// Whether `kubectl holdfast replace-disk` has steps left before its last proof. Its record stays after that, and a copy of it on
-    /// another object has no effect. A record that cannot be read counts as unfinished.
-    pub fn is_replacing_disk(&self) -> bool {
-        let Some(text) = self.annotation(annotation::cluster::REPLACE_DISK) else { return false };
-        let record: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
-        let is_copy = record["siteUid"].as_str().is_some_and(|uid| self.metadata.uid.as_deref() != Some(uid));
-        !is_copy && !matches!(record["step"].as_str(), Some("Refill" | "Done"))
-    }
-
     /// The current or last proof of content.
     pub fn content_proof(&self) -> Option<&crate::content::ContentProof> {
         self.status.as_ref()?.content_proof.as_ref()

@@ -47,6 +47,8 @@ pub mod admission;
 mod backend;
 mod buckets;
 pub mod caches;
+#[doc(hidden)]
+pub mod client;
 pub mod clock;
 mod compat;
 pub mod content;
@@ -67,6 +69,8 @@ mod operations;
 pub mod proof;
 mod proof_input;
 mod rebuild;
+#[doc(hidden)]
+pub mod replace_disk;
 pub mod requeue;
 pub mod rollout;
 pub mod site;

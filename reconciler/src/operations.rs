@@ -3,37 +3,42 @@
 use std::sync::Arc;
 
 use holdfast_crds::conditions::FullyReplicatedReason as ProofReason;
-use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::names::HostPathClaim;
-use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
+use holdfast_crds::operation::{Activity, ForProofs, Kind, Stored};
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::rollout::RenewalPhase;
 use holdfast_crds::spec;
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time, Verification};
+use holdfast_crds::status::{NodeLocalService, Redundancy, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use crate::disruption::hold_state;
 use crate::observe::KubernetesView;
 use crate::proof::Busy;
 
-/// What pauses a proof: a conflicting operation, this operator's maintenance, or an engine on which no proof can finish.
+/// The open operations of a cluster with the GarageNodes of this view.
+pub(crate) fn activities(cluster: &GarageCluster, view: &KubernetesView) -> Vec<Activity> {
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    Stored::new(cluster, nodes.map(AsRef::as_ref)).activities()
+}
+
+/// What pauses a proof: a conflicting operation, one of this operator's, or an engine on which no proof can finish.
 pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
-    let moving = || under_removal(&view.cluster).filter(|busy| busy.moves_data);
-    conflicting_except_removal(view)
-        .or_else(moving)
-        .or_else(|| restarting_for_factor(&view.cluster))
-        .or_else(|| under_maintenance(&view.cluster))
-        .or_else(|| unsupported_engine(&view.cluster))
+    let own = || {
+        let open = Stored::new(&view.cluster, []).activities();
+        let first = |effect| open.iter().find(|it| it.for_proofs == effect);
+        let it = first(ForProofs::MovesData).or_else(|| first(ForProofs::Pauses))?;
+        Some(Busy { what: it.what.clone(), moves_data: it.for_proofs == ForProofs::MovesData })
+    };
+    conflicting_except_removal(view).or_else(own).or_else(|| unsupported_engine(&view.cluster))
 }
 
 /// N70: the operation that waits for the running proof, which every restart of a member sets back.
 pub(crate) fn awaiting_proof(
     cluster: &GarageCluster,
-    proof: Option<&Verification>,
+    proof: Option<&Redundancy>,
     reason: Option<ProofReason>,
-) -> Option<&'static str> {
+) -> Option<Kind> {
     // A proof that waits for an administrator must not keep every drain waiting too.
     let stuck = [
         ProofReason::Stalled,
@@ -41,47 +46,11 @@ pub(crate) fn awaiting_proof(
         ProofReason::MetadataMayBeLost,
         ProofReason::WaitingForOtherSite,
     ];
-    let proof = proof
-        .filter(|proof| proof.phase.is_active() && !reason.is_some_and(|reason| stuck.contains(&reason)))?;
-    let waiting = [
-        (cluster.rebuild_under_way(), "the rolling rebuild"),
-        (replacement_awaits(cluster, proof), "the disk replacement"),
-        (cluster.service().is_some_and(|it| it.is_hold() && it.phase == ServicePhase::Waiting), "the hold"),
-        (
-            cluster.removal_under_way().is_some_and(|it| it.phase == removal::RemovalPhase::Waiting),
-            "the removal",
-        ),
-        (cluster.factor_change_under_way().is_some(), "the change of the replication factor"),
-    ];
-    waiting.into_iter().find_map(|(is_waiting, what)| is_waiting.then_some(what))
-}
-
-/// Whether the record of `replace-disk` is at a step that waits for this proof. The last step ends with its proof, also if the
-/// command is not running to record that.
-fn replacement_awaits(cluster: &GarageCluster, proof: &Verification) -> bool {
-    #[derive(serde::Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Record {
-        site_uid: String,
-        step: String,
-        verified_before: Option<Time>,
-    }
-    let record = cluster.annotation(REPLACE_DISK).and_then(|text| serde_json::from_str::<Record>(text).ok());
-    record.is_some_and(|record| {
-        Some(record.site_uid) == cluster.uid()
-            && matches!(record.step.as_str(), "Verify" | "Refill")
-            && proof.verified_at <= record.verified_before
-    })
-}
-
-/// X6: no repair of a proof runs until the metadata has synced, or while all members restart.
-fn restarting_for_factor(cluster: &GarageCluster) -> Option<Busy> {
-    let change = cluster.factor_change()?;
-    let waits = matches!(
-        change.phase,
-        FactorPhase::Restarting | FactorPhase::Applying | FactorPhase::Syncing | FactorPhase::Opening
-    );
-    waits.then(|| Busy { what: change.describe(), moves_data: true })
+    let mut stored = Stored::new(cluster, []);
+    stored.redundancy = proof.filter(|_| !reason.is_some_and(|reason| stuck.contains(&reason)));
+    let open = stored.activities();
+    open.iter().find(|it| it.kind == Kind::Proof)?;
+    open.iter().find(|it| it.awaits_proof && !it.is_proof()).map(|it| it.kind)
 }
 
 fn under_removal(cluster: &GarageCluster) -> Option<Busy> {
@@ -107,29 +76,6 @@ pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> 
     cluster.service().filter(|service| {
         service.is_hold() && service.is_under_way() && service.phase != ServicePhase::Deactivating
     })
-}
-
-/// Whether the member's process was observed to exit, so that the others can be proven without it.
-pub(crate) fn is_out(service: &NodeLocalService) -> bool {
-    service.phase == ServicePhase::OutOfService && service.garage_node_id.is_some()
-}
-
-/// A hold or replacement in progress, or a requested replacement.
-fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
-    let service = cluster.service().filter(|service| !(service.is_hold() && is_out(service)))?;
-    let member = service.member();
-    let (what, moves_data) = if service.is_hold() {
-        (format!("{member} {}", hold_state(service)), false)
-    } else if service.phase == ServicePhase::Waiting {
-        // The request declares this member's disk lost, so no proof may be True until it is completed or withdrawn.
-        return Some(Busy {
-            what: format!("a replacement of the identity of {member} is pending"),
-            moves_data: false,
-        });
-    } else {
-        (format!("the identity of {member} is being replaced"), true)
-    };
-    service.is_under_way().then_some(Busy { what, moves_data })
 }
 
 /// The first other operation that controls a member or the layout, with a stable description.
@@ -210,6 +156,7 @@ pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+    use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
     use serde_json::json;
 
     use super::*;
@@ -226,12 +173,15 @@ mod tests {
             ("own", "Done", "Settling", before, false),
             ("restored", "Verify", "Settling", before, false),
         ] {
-            let record = json!({"siteUid": uid, "step": step, "verifiedBefore": before, "image": ""});
+            let record = json!({"siteUid": uid, "member": "a", "identity": "0a".repeat(32), "new": "all", "image": "", "onSystemDisk": [],
+                "unverified": false, "oneCopy": false, "pause": false, "swapped": false, "wasHeld": false, "startedAt": before,
+                "first": "Verify", "step": step, "stepSince": before, "verifiedBefore": before, "oldVolumes": {}});
             let cluster: Arc<GarageCluster> = read(json!({
                 "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "spec": {},
                 "metadata": {"uid": "own", "annotations": {REPLACE_DISK: record.to_string()}},
             }));
-            let proof: Arc<Verification> = read(json!({"phase": phase, "verifiedAt": verified_at}));
+            let proof: Arc<Redundancy> =
+                read(json!({"verification": {"phase": phase, "verifiedAt": verified_at}}));
             assert_eq!(
                 awaiting_proof(&cluster, Some(&proof), None).is_some(),
                 expected,

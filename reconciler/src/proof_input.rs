@@ -6,7 +6,8 @@ use std::sync::Arc;
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
-use holdfast_crds::removal::{self, Removal, RemovalPhase};
+use holdfast_crds::operation::{Kind, Start};
+use holdfast_crds::removal::{Removal, RemovalPhase};
 use holdfast_crds::schedule::Plan;
 use holdfast_crds::spec;
 use holdfast_crds::status::Time;
@@ -16,7 +17,7 @@ use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
-use crate::operations::{active_hold, blocking_proof, is_out};
+use crate::operations::{active_hold, activities, blocking_proof};
 use crate::proof::{Busy, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
 use crate::site::recovery::Unaccounted;
@@ -86,46 +87,19 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             Some(Busy { what, moves_data: false })
         }),
         serviced: active_hold(cluster).and_then(|service| service.garage_node_id),
-        is_out: active_hold(cluster).is_some_and(is_out),
+        is_out: active_hold(cluster).is_some_and(holdfast_crds::status::NodeLocalService::is_out),
         clock: view.clock,
         alone: false,
         condition: previous(cluster),
     }
 }
 
-/// The maintenance that goes first (P50). Requests are read from the objects, because the status shows them a reconcile later.
+/// The operation that goes first (P50). Requests are read from the objects, because the status shows them a reconcile later.
 fn maintenance(view: &KubernetesView) -> Option<Maintenance> {
-    let cluster = &view.cluster;
-    let found = |what: String, needs_proof| Some(Maintenance { what, needs_proof });
-    let status = cluster.status.as_ref();
-    let spent = status.and_then(|status| status.spent_requests.clone()).unwrap_or_default();
-    if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
-        return found(format!("{} is under maintenance", service.member()), false);
-    }
-    if let Some(change) = cluster.factor_change_under_way() {
-        return found(change.describe(), true);
-    }
-    if let Some(removal) = cluster.removal_under_way() {
-        return found(format!("{} is being removed", removal.member), false);
-    }
-    if cluster
-        .annotation(annotation::cluster::REPLACE_IDENTITY)
-        .is_some_and(|it| !spent.is_spent_replacement(it))
-    {
-        return found("a replacement is requested".to_owned(), false);
-    }
-    if cluster.annotation(annotation::cluster::OUT_OF_SERVICE).is_some_and(|it| !spent.is_spent_hold(it)) {
-        return found("a hold is requested".to_owned(), true);
-    }
-    if cluster.is_replacing_disk() {
-        return found("`kubectl holdfast replace-disk` has not finished".to_owned(), true);
-    }
-    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
-    if let Some(node) = removal::requests(cluster, nodes).first() {
-        return found(format!("the removal of {} is requested", node.name_any()), false);
-    }
-    let rollout = status?.member_rollout.as_ref()?;
-    rollout.since.and_then(|_| found("a rollout is waiting or in progress".to_owned(), false))
+    let open = activities(&view.cluster, view);
+    let first = Start::of(Kind::Proof).waits_for(&open)?;
+    let needs_proof = first.kind == Kind::ReplaceDisk || first.awaits_proof && first.kind != Kind::Removal;
+    Some(Maintenance { what: first.what.clone(), needs_proof })
 }
 
 /// The running Pod of each identity: the one whose process reported it, or else its member's Pod. If that Pod runs another
@@ -272,7 +246,6 @@ mod tests {
             (json!({}), hold("Restoring"), Some(false)),
             (json!({}), hold("InService"), None),
             (json!({REPLACE_DISK: "{}"}), json!({}), Some(true)),
-            (json!({REPLACE_DISK: r#"{"step":"Done"}"#}), json!({}), None),
             (json!({REPLACE_IDENTITY: replace}), json!({}), Some(false)),
             (
                 json!({REPLACE_IDENTITY: replace}),

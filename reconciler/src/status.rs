@@ -2,9 +2,11 @@
 //!
 //! Conditions arrive in [`Parts`], which `controllers/cluster/reconcile.rs` (`decide`) fills.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{Condition, ConditionType};
+use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -33,7 +35,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 10] = [
+const RECORDS: [&str; 11] = [
+    "keptVolumes",
     "factorChange",
     "contentProof",
     "memberRebuild",
@@ -70,6 +73,28 @@ impl Parts {
             Some(condition) => self.set(kind, condition),
             None => self.removed_conditions.push(kind.as_str().to_owned()),
         }
+    }
+
+    /// The cluster as it will be after the write. `stored` is the status that was read.
+    pub(crate) fn applied_to<'c>(
+        &self,
+        cluster: &'c GarageCluster,
+        stored: &Value,
+        now: Timestamp,
+    ) -> Option<Cow<'c, GarageCluster>> {
+        let Some(write) = plan(stored, self, cluster.metadata.generation, now) else {
+            return Some(Cow::Borrowed(cluster));
+        };
+        let mut status = stored.clone();
+        json_patch::merge(&mut status, &Value::Object(write.patch));
+        let status = serde_json::from_value(status)
+            .inspect_err(|error| tracing::error!(%error, "the next status cannot be read"))
+            .ok()?;
+        Some(Cow::Owned(GarageCluster {
+            metadata: cluster.metadata.clone(),
+            spec: cluster.spec.clone(),
+            status,
+        }))
     }
 
     /// Adds to each identity in a message where it runs.

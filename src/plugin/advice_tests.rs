@@ -118,7 +118,7 @@ fn every_command_in_a_next_step_is_complete_and_names_the_right_member() {
 
 /// What the plugin and admission make of a command that changes the annotations of the site.
 fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
-    Some(match parse(command).unwrap().command {
+    let plan = match parse(command).unwrap().command {
         Command::Hold { of, unverified: true, .. } => request::hold_unverified(site, of.member()),
         Command::Hold { of, .. } => request::hold(site, of.member()),
         Command::Release { .. } => request::release(site),
@@ -130,7 +130,8 @@ fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
         }
         Command::Verify { again, .. } => request::verify(site, again, jiff::Timestamp::UNIX_EPOCH),
         _ => return None,
-    })
+    };
+    Some(plan.map_err(Failure::from))
 }
 
 /// The commands of a step are either alternatives or a sequence.

@@ -107,9 +107,10 @@ pub enum Command {
     },
     /// Replace the disks of a member, from the first proof to the last
     ///
-    /// Works out whether the disk works, is dead, or has lost its Node, shows the plan and asks for confirmation. Then it verifies
-    /// redundancy, stops the member, gives it new claims or waits for the physical swap, starts it, replaces its identity and verifies
-    /// again. It erases nothing, and ends by saying what may be deleted. After an interruption, the same command resumes.
+    /// Works out whether the disk works, is dead, or has lost its Node, shows the plan and asks for confirmation. Then it sets the
+    /// annotation replace-disk-request, and follows the operator, which verifies redundancy, stops the member, gives it new claims or waits
+    /// for the physical swap, starts it, replaces its identity and verifies again. Nothing is erased, and the command ends by saying what
+    /// may be deleted. The replacement continues after an interruption, and the same command follows it again.
     ///
     /// Exit codes: 0 replaced and verified; 3 an administrator must act; 4 timeout; 5 nothing to cancel; 130 interrupted.
     #[command(after_help = "Examples:
@@ -126,14 +127,14 @@ pub enum Command {
     /// Rebuild the members one at a time, for another database engine, another storage class, a smaller size, or compact metadata
     ///
     /// Sets the annotation rebuild together with the spec. If a Git tool applies the GarageCluster, it prints the lines to commit instead.
-    /// Then it takes each member through the steps of replace-disk. It erases nothing, and ends by saying what may be deleted. After an
-    /// interruption, the same command resumes.
+    /// Then it follows the operator, which takes each member through the steps of replace-disk. Nothing is erased, and the command ends by
+    /// saying what may be deleted. The rebuild continues after an interruption, and the same command follows it again.
     ///
     /// Exit codes: 0 rebuilt and verified; 3 paused, or an administrator must act; 4 timeout; 5 nothing to pause or resume; 130 interrupted.
     #[command(after_help = "Examples:
   kubectl holdfast rebuild -n objects site-a --engine sqlite --storage-class fast
 
-  # Carry out a rebuild that was requested in Git
+  # Follow a rebuild that was requested in Git
   kubectl holdfast rebuild -n objects site-a
 
   # Stop after the member whose turn it is
@@ -253,7 +254,7 @@ pub enum Command {
         of: OfMember,
         /// Which claims: all, metadata, data, or data-K for one of several data paths
         #[arg(long, value_name = "CLAIMS")]
-        new: crate::backend::claims::Selection,
+        new: holdfast_crds::replace_disk::Selection,
         /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of BusyBox [default: the operator's image]
         #[arg(long)]
         image: Option<String>,
@@ -280,7 +281,7 @@ pub enum Command {
         of: OfMember,
         /// What was replaced
         #[arg(long, value_enum)]
-        new: crate::backend::disk::New,
+        new: crate::backend::disk::NewDisks,
         /// Allow this directory of the pool to be on the system disk (repeatable)
         #[arg(long, value_name = "DIRECTORY")]
         allow_system_disk: Vec<String>,
@@ -363,6 +364,14 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Cancel the operation that is open, as far as it allows
+    ///
+    /// `status` lists the open operations. Exit codes: 0 cancelled; 2 several are open; 3 it cannot be cancelled; 5 none is open.
+    #[command(after_help = "Examples:
+  kubectl holdfast cancel -n objects site-a
+  # Only the current turn of a rolling rebuild
+  kubectl holdfast cancel -n objects site-a --operation replace-disk")]
+    Cancel(crate::cancel::Arguments),
     /// Diagnosis.
     #[command(flatten)]
     Diagnose(crate::diagnose::Command),
@@ -435,6 +444,8 @@ pub enum Goal {
     Replacement,
     /// The member is removed, and its disk is free
     Removal,
+    /// The requested replacement of a member's disks is complete
+    ReplaceDisk,
     /// The rolling rebuild of the members is complete
     Rebuild,
     /// The replication factor is raised and proven, or rolled back

@@ -10,117 +10,33 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
-use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::Verification;
 use holdfast_crds::v1beta2::GarageCluster;
-use holdfast_terminal::buckets::Buckets;
+use holdfast_reconciler::client;
+use holdfast_reconciler::client::api::{ELSEWHERE, all};
+pub use holdfast_reconciler::client::{Site, api::Namespaced};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Api, Client, Config};
+use kube::{Api, Config};
 
-pub use self::claims::Namespaced;
 pub use self::diagnose::{LogStream, OPERATOR};
 pub use self::inventory::Resource;
-use crate::backend::claims::kept::Inventory;
 use crate::cli::Target;
 use crate::machines::{Machines, node_of};
-use crate::notice::Notice;
 use crate::operator::LeaseName;
-use crate::request::{self, Mode, Plan, patch};
+use crate::request::{self, Mode, Plan};
 use crate::{Failure, code, print, proxy};
 
-/// Deadline of one call.
-const DEADLINE: Duration = Duration::from_secs(15);
 /// The number of attempts when a site keeps changing.
 const ATTEMPTS: u32 = 5;
 /// Nodes that are read at once.
 const CONCURRENCY: usize = 8;
-/// How to look in another namespace than the one that is named.
-const ELSEWHERE: &str =
-    "use -n NAMESPACE for another namespace, or `kubectl holdfast status -A` to list all sites";
-
-/// A GarageCluster with the GarageNodes of its namespace.
-pub struct Site {
-    /// The cluster.
-    pub cluster: GarageCluster,
-    /// GarageNodes; perhaps of other clusters too.
-    pub nodes: Vec<GarageNode>,
-    /// Notices to show before its status, the most important first.
-    pub notices: Vec<Notice>,
-    /// Its Pods and Nodes. They are read only together with the notices.
-    pub machines: Machines,
-    /// The volumes, or why they cannot be listed. Only `status` reads them.
-    pub volumes: Result<Inventory, String>,
-    /// Its GarageBuckets. Only `status` reads them.
-    pub buckets: Option<Buckets>,
-}
-
-impl Site {
-    /// From its objects.
-    pub fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
-        Self {
-            cluster,
-            nodes,
-            notices: Vec::new(),
-            machines: Machines::default(),
-            volumes: Ok(Inventory::EMPTY),
-            buckets: None,
-        }
-    }
-
-    /// Its namespace.
-    pub fn namespace(&self) -> &str {
-        self.cluster.metadata.namespace.as_deref().unwrap_or_default()
-    }
-
-    /// `namespace/name`.
-    pub fn name(&self) -> String {
-        format!("{}/{}", self.namespace(), self.cluster.metadata.name.as_deref().unwrap_or_default())
-    }
-
-    /// How to name it on a command line.
-    pub fn arguments(&self) -> String {
-        format!(" -n {} {}", self.namespace(), self.cluster.metadata.name.as_deref().unwrap_or_default())
-    }
-
-    /// The record of its current or last proof.
-    pub fn verification(&self) -> Option<&Verification> {
-        self.cluster.status.as_ref()?.redundancy.as_ref()?.verification.as_ref()
-    }
-
-    /// Whether the condition of its hold has this reason.
-    pub fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
-        let condition = self
-            .cluster
-            .status
-            .as_ref()
-            .and_then(|it| it.condition(ConditionType::NodeLocalOutOfService.as_str()));
-        condition.is_some_and(|condition| condition.reason == reason.as_str())
-    }
-
-    /// The GarageNode of a member.
-    pub fn record_of(&self, member: &MemberName) -> Option<&GarageNode> {
-        self.members().find(|node| node.member().as_ref() == Some(member))
-    }
-
-    /// Its own GarageNodes.
-    pub fn members(&self) -> impl Iterator<Item = &GarageNode> {
-        let name = self.cluster.metadata.name.as_deref().unwrap_or_default();
-        self.nodes.iter().filter(move |n| n.belongs_to(name))
-    }
-}
-
 /// A Kubernetes cluster and the selected namespace.
-pub struct Cluster {
-    client: Client,
-    namespace: String,
-}
+pub struct Cluster(client::Api);
 
 impl Cluster {
     /// As kubectl would: `--kubeconfig`, `$KUBECONFIG`, `~/.kube/config`, or the Pod that it runs in.
@@ -166,7 +82,7 @@ impl Cluster {
         let client = proxy::client(config).map_err(|error| {
             Failure::error(format!("the Kubernetes client could not be created: {error}"))
         })?;
-        Ok(Self { client, namespace })
+        Ok(Self(client::Api::new(client, namespace, HAND_FIELD_MANAGER)))
     }
 
     /// The sites that `status` shows.
@@ -223,8 +139,8 @@ impl Cluster {
 
     /// With a test's client.
     #[cfg(test)]
-    pub fn with(client: Client, namespace: &str) -> Self {
-        Self { client, namespace: namespace.to_owned() }
+    pub fn with(client: kube::Client, namespace: &str) -> Self {
+        Self(client::Api::new(client, namespace.to_owned(), HAND_FIELD_MANAGER))
     }
 
     /// The selected namespace.
@@ -294,7 +210,7 @@ impl Cluster {
     pub async fn perform(
         &self,
         name: &str,
-        plan: impl Fn(&Site) -> Result<Plan, Failure>,
+        plan: impl Fn(&Site) -> Result<Plan, client::Error>,
         ask: bool,
         mode: Mode,
     ) -> Result<(), Failure> {
@@ -318,25 +234,6 @@ impl Cluster {
             }
         }
         print_result(&site, &planned, mode)
-    }
-
-    /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
-    pub async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Failure> {
-        let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
-        let params = PatchParams {
-            dry_run,
-            field_manager: Some(HAND_FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
-        let body = Patch::Merge(patch(site, plan));
-        let api: Api<GarageCluster> = self.api();
-        let written = async {
-            match api.patch(name, &params, &body).await {
-                Err(kube::Error::Api(status)) if status.code == 409 && !last => Ok(false),
-                answer => answer.map(|_| true),
-            }
-        };
-        self.call("garageclusters", name, written).await
     }
 
     /// Sends a merge patch of a GarageCluster.
@@ -378,20 +275,15 @@ impl Cluster {
         name: &str,
         call: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, Failure> {
-        match tokio::time::timeout(DEADLINE, call).await {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) => Err(explain(resource, name, &self.namespace, &error)),
-            Err(_) => Err(Failure::unavailable(format!(
-                "the API server did not answer within {} s when asked for {resource}",
-                DEADLINE.as_secs()
-            ))),
-        }
+        Ok(self.0.call(resource, name, call).await?)
     }
+}
 
-    fn api<K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>>(
-        &self,
-    ) -> Api<K> {
-        Api::namespaced(self.client.clone(), &self.namespace)
+impl std::ops::Deref for Cluster {
+    type Target = client::Api;
+
+    fn deref(&self) -> &client::Api {
+        &self.0
     }
 }
 
@@ -413,52 +305,6 @@ fn print_result(site: &Site, plan: &Plan, mode: Mode) -> Result<(), Failure> {
     print(&format!("{}: {}{dry}\n  {what}\n{then}", site.name(), plan.means))
 }
 
-fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Failure {
-    let kube::Error::Api(status) = error else {
-        return Failure::unavailable(format!(
-            "the API server could not be queried for {resource}: {}",
-            all(error)
-        ));
-    };
-    let message = one_line(&status.message);
-    match status.code {
-        // The response for a missing object names it. The response for a missing CRD does not.
-        404 if message.contains("could not find the requested resource")
-            || name.is_empty()
-            || !message.contains(name) =>
-        {
-            Failure::error(format!(
-                "the API server does not know {resource} of garage.rajsingh.info: install the CRDs with the chart or with \
-                 `garage-holdfast crds`"
-            ))
-        }
-        404 => Failure::error(format!("{message} in namespace {namespace:?}; {ELSEWHERE}")),
-        409 => Failure::error(format!("{name} was changed by another client at the same time; run it again")),
-        403 if message.contains("admission webhook") => Failure::with(code::ACT, message),
-        429 | 500.. => Failure::unavailable(message),
-        _ => Failure::error(message),
-    }
-}
-
-/// An error with its causes, on one line.
-fn all(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let more = error.to_string();
-        if !text.contains(&more) {
-            text = format!("{text}: {more}");
-        }
-        cause = error.source();
-    }
-    one_line(&text)
-}
-
-fn one_line(text: &str) -> String {
-    let line: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    line.chars().take(600).collect()
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -467,7 +313,6 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use kube::client::Body;
-    use kube::core::Status;
     use serde_json::{Value, json};
 
     use super::*;
@@ -506,8 +351,8 @@ mod tests {
                 Ok::<_, Infallible>(http::Response::builder().status(code).body(body).unwrap())
             }
         };
-        let client = Client::new(tower::service_fn(answer), "objects");
-        (Cluster { client, namespace: "objects".to_owned() }, writes)
+        let client = kube::Client::new(tower::service_fn(answer), "objects");
+        (Cluster::with(client, "objects"), writes)
     }
 
     #[tokio::test]
@@ -542,50 +387,5 @@ mod tests {
         let failure = verify(&cluster).await.unwrap_err();
         assert!(failure.what.contains("run it again"), "{}", failure.what);
         assert_eq!(writes.load(Ordering::SeqCst), ATTEMPTS);
-    }
-
-    fn failure_for(code: u16, message: &str, name: &str) -> Failure {
-        let status = Status { code, message: message.to_owned(), ..Status::default() };
-        explain("garageclusters", name, "objects", &kube::Error::Api(Box::new(status)))
-    }
-
-    #[test]
-    fn missing_definitions_are_told_from_a_missing_object() {
-        let missing = failure_for(404, "the server could not find the requested resource", "site-a");
-        assert!(missing.what.contains("install the CRDs"), "{}", missing.what);
-        let absent = failure_for(404, "garageclusters \"site-a\" not found", "site-a");
-        let expected =
-            "garageclusters \"site-a\" not found in namespace \"objects\"; use -n NAMESPACE for another";
-        assert!(absent.what.starts_with(expected), "{}", absent.what);
-        // The path itself is unknown: the group was never installed.
-        let bare = failure_for(404, "404 page not found", "site-a");
-        assert!(bare.what.contains("install the CRDs"), "{}", bare.what);
-    }
-
-    #[test]
-    fn an_api_server_outage_is_distinguished_from_a_rejection() {
-        for code in [429, 500, 503, 504] {
-            assert!(failure_for(code, "etcdserver: leader changed", "site-a").unavailable, "{code}");
-        }
-        for code in [400, 401, 403, 404, 409] {
-            assert!(!failure_for(code, "garageclusters \"site-a\"", "site-a").unavailable, "{code}");
-        }
-        assert!(
-            explain("garageclusters", "site-a", "objects", &kube::Error::LinesCodecMaxLineLengthExceeded)
-                .unavailable
-        );
-    }
-
-    #[test]
-    fn a_webhook_rejection_needs_an_administrator() {
-        let refused = failure_for(
-            403,
-            "admission webhook \"x\" denied the request: V6 (one hold\n at a time)",
-            "site-a",
-        );
-        assert_eq!(refused.code, code::ACT);
-        assert!(!refused.what.contains('\n'));
-        assert_eq!(failure_for(403, "garageclusters is forbidden", "site-a").code, code::ERROR);
-        assert!(failure_for(409, "conflict", "site-a").what.contains("run it again"));
     }
 }

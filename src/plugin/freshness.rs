@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
     use crate::cli::Goal;
-    use crate::machines::tests::{node, pod, status};
+    use crate::fixtures::{node, pod, status};
     use crate::operator::tests::{deployment, lease};
     use crate::report::tests::{cluster, member};
     use crate::style::Style;
@@ -197,7 +197,7 @@ mod tests {
         let api = api(world);
         let mut sites = api.sites(Some("site-a"), false).await.unwrap();
         Checker::new(&api, None).annotate(&mut sites).await;
-        let text = table::show(&sites, None, true, Style::PLAIN, jiff::Timestamp::UNIX_EPOCH).unwrap();
+        let text = table::show(&sites, &[], None, true, Style::PLAIN, jiff::Timestamp::UNIX_EPOCH).unwrap();
         text.lines().next().unwrap().to_owned()
     }
 

@@ -5,27 +5,25 @@
 #[cfg(test)]
 mod advice_tests;
 mod backend;
+mod cancel;
 mod cli;
 mod cluster;
 mod content;
 mod diagnose;
-#[path = "../disk_task.rs"]
-mod disk_task;
 #[cfg(test)]
 #[path = "../disks/mod.rs"]
 mod disks;
 mod explain;
 mod factor;
+#[cfg(test)]
+#[path = "../../reconciler/src/testing/fixtures/objects.rs"]
+mod fixtures;
 mod freshness;
 mod generate;
 mod helper_pod;
-mod machines;
 mod migrate;
-mod next;
-mod notice;
 mod operands;
 mod operator;
-mod pending;
 #[path = "../proxy.rs"]
 mod proxy;
 mod rebuild;
@@ -39,12 +37,12 @@ mod table;
 mod verdict;
 mod wait;
 mod withdraw;
-mod writers;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use holdfast_reconciler::client::{self, advice as next, machines, notice, pending, writers};
 use holdfast_terminal::{code, nodes, screen, style};
 
 /// The error of a command.
@@ -84,6 +82,18 @@ impl Failure {
     /// What is printed.
     fn line(&self) -> String {
         if self.is_expected { self.what.clone() } else { format!("error: {}", self.what) }
+    }
+}
+
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        match error.kind {
+            client::ErrorKind::Unavailable => Self::unavailable(error.what),
+            client::ErrorKind::Usage => Self::with(code::USAGE, error.what),
+            client::ErrorKind::Refused => Self::with(code::ACT, error.what),
+            client::ErrorKind::Nothing => Self::with(code::NOTHING, error.what),
+            _ => Self::error(error.what),
+        }
     }
 }
 
@@ -145,11 +155,11 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             Box::pin(freshness::Checker::new(&api, operator.lease).annotate(&mut sites)).await;
             api.add_kept_volumes(&mut sites).await;
             // The summary of several sites shows no buckets.
-            if output.is_some() || sites.len() == 1 {
-                Box::pin(api.add_buckets(&mut sites)).await;
-            }
+            let is_detailed = output.is_some() || sites.len() == 1;
+            let buckets = if is_detailed { Box::pin(api.buckets_of(&sites)).await } else { Vec::new() };
             print(&table::show(
                 &sites,
+                &buckets,
                 output,
                 cluster.is_some(),
                 style::Style::of_stdout(),
@@ -187,14 +197,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::Withdraw { of, dry_run } => {
             let (request, cluster) = (of.request()?, of.site(&api).await?);
-            if request == holdfast_crds::requests::RequestKind::RaiseFactor
-                && let site = Box::pin(api.site(&cluster)).await?
-                && factor::reversible(&site.cluster).is_some()
-            {
-                return Box::pin(factor::withdraw(&api, &site, dry_run)).await;
-            }
-            api.perform(&cluster, |site| withdraw::any(site, request), false, Mode::of(dry_run, false)).await
+            Box::pin(withdraw::run(&api, &cluster, request, Mode::of(dry_run, false))).await
         }
+        Command::Cancel(arguments) => Box::pin(cancel::run(&api, &arguments)).await,
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Rebuild(arguments) => Box::pin(rebuild::run(&api, &arguments)).await,
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
@@ -219,7 +224,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Disk { of, new, allow_system_disk, job, image } => {
             let (site, image) =
                 (api.site(&of.site(&api).await?).await?, job.then(|| image.as_deref().unwrap_or_default()));
-            print(&backend::disk_steps(&api, &site, of.member(), new, &allow_system_disk, image).await?)
+            print(
+                &backend::disk_steps(&api, &site, of.member(), new.into(), &allow_system_disk, image).await?,
+            )
         }
         Command::ReplaceClaims { of, new, image, yes, dry_run } => {
             let options = backend::claims::Options { new, image: image.unwrap_or_default(), yes, dry_run };

@@ -44,6 +44,11 @@ impl OfSite {
 }
 
 impl OfMember {
+    /// As if both were given.
+    pub const fn new(cluster: String, member: String) -> Self {
+        Self { cluster: Some(cluster), member: Some(member) }
+    }
+
     /// The name of the site. A single operand that names the site is a usage error.
     pub async fn site(&self, api: &Cluster) -> Result<String, Failure> {
         let site = site(api, self.member.as_ref().and(self.cluster.as_deref())).await?;

@@ -55,6 +55,16 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     wait::after_request(api, &cluster, Goal::Removal, &arguments.wait).await
 }
 
+/// `cancel` for a removal.
+pub async fn cancel(api: &Cluster, site: &Site, member: &str, dry_run: bool) -> Result<(), Failure> {
+    let node = find(site, member)?;
+    let plan = withdraw(site, node)?;
+    api.patch_garage_node(&node.name_any(), &patch(node, &plan), dry_run).await?;
+    let then =
+        if dry_run { "dry run: nothing was stored".to_owned() } else { format!("next: {}", plan.then) };
+    print(&format!("{}: {}\n  {then}\n", site.name(), plan.means))
+}
+
 /// The UID makes the patch fail if the GarageNode was recreated meanwhile.
 fn patch(node: &GarageNode, plan: &Plan) -> Value {
     let mut annotations = json!({plan.key: plan.value});

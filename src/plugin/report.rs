@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::operation::{Activity, Stored};
 use holdfast_crds::requests::RequestKind;
 use holdfast_crds::snapshots::Snapshots;
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
@@ -53,7 +54,10 @@ pub struct Report {
     /// The hold or refill from the status. `safeSince` is omitted once the hold is no longer requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<NodeLocalService>,
-    /// The disk replacement that `replace-disk` has begun and not finished.
+    /// The operations that have not ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<Activity>,
+    /// The disk replacement that has begun and not ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_replacement: Option<InProgress>,
     /// Why its record cannot be read.
@@ -153,6 +157,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
     let members: Vec<Member> = own.clone().map(member).collect();
     let disks = crate::content::disks(cluster, &own.clone().collect::<Vec<_>>());
+    let operations = Stored::new(cluster, own.clone()).activities();
     let snapshots =
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);
@@ -177,17 +182,18 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         for c in &mut conditions {
             if STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str()) {
                 c.next = Some(format!(
-                    "Take no single step: replace-disk takes them, and shows what it is waiting for. If it is not running, resume it with `{}`.",
+                    "Take no single step: the disk replacement takes them, and DiskReplaced says what it is waiting for. To follow or resume it, run `{}`.",
                     replacement.resume
                 ));
             } else if c.kind == ConditionType::DisruptionAllowed.as_str() && c.status == "False" {
-                c.next = Some("Keep the other members running until replace-disk ends.".to_owned());
+                c.next = Some("Keep the other members running until the disk replacement ends.".to_owned());
             }
         }
     }
     crate::factor::lead(cluster, &mut conditions);
     Report {
         notices: Vec::new(),
+        operations,
         disk_replacement,
         disk_replacement_error,
         phase: status.phase,
@@ -364,36 +370,8 @@ pub(crate) mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    pub use crate::fixtures::{cluster, id, member, service};
     use crate::nodes::State;
-
-    /// The identity of the n-th node.
-    pub fn id(n: u8) -> String {
-        format!("{n:02x}").repeat(32)
-    }
-
-    /// A cluster with this status and these annotations.
-    pub fn cluster(annotations: &Value, status: &Value) -> GarageCluster {
-        serde_json::from_value(json!({
-            "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
-            "metadata": {"name": "site-a", "namespace": "objects", "resourceVersion": "7", "annotations": annotations},
-            "spec": {"replication": {"factor": 3}, "storage": {"replicas": 0, "nodeLocalPools": [{"name": "fast", "selector": {}, "capacity": "1Gi", "metadata": {"hostPath": "/srv/meta"}}]}},
-            "status": status,
-        }))
-        .unwrap()
-    }
-
-    /// The member `fast/kn-<n>` with the n-th identity.
-    pub fn member(n: u8) -> GarageNode {
-        serde_json::from_value(json!({
-            "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode",
-            "metadata": {"name": format!("n{n}"), "namespace": "objects",
-                "annotations": {"garage.rajsingh.info/node-local-pool-recovery-node-id": id(n)}},
-            "spec": {"clusterRef": {"name": "site-a"}, "zone": "z", "backing": "NodeLocalPool", "nodeLocalPoolName": "fast",
-                "kubernetesNodeName": format!("kn-{n}")},
-            "status": {"nodeId": id(n), "connected": true, "inLayout": true},
-        }))
-        .unwrap()
-    }
 
     /// A proof in its blocks round: the first node is done, the second is running, and the third is deferred.
     pub fn proving() -> Value {
@@ -471,11 +449,6 @@ pub(crate) mod tests {
     }
 
     const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
-
-    /// A maintenance record for a member of the pool `fast`.
-    pub fn service(node: &str, operation: &str, phase: &str) -> Value {
-        json!({"pool": "fast", "kubernetesNode": node, "operation": operation, "phase": phase})
-    }
 
     #[test]
     fn an_answer_to_an_older_request_is_never_shown_as_safe() {

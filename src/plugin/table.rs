@@ -20,16 +20,17 @@ use crate::style::{Cell, Style, columns, span};
 /// The text of `status`: the details of a single site, or one line for each of several.
 pub fn show(
     sites: &[Site],
+    buckets: &[holdfast_terminal::buckets::Buckets],
     output: Option<Output>,
     named: bool,
     style: Style,
     now: Timestamp,
 ) -> Result<String, Failure> {
-    let of_site = |s: &Site| Report {
-        buckets: s.buckets.clone(),
+    let of_site = |(index, s): (usize, &Site)| Report {
+        buckets: buckets.get(index).cloned(),
         ..report(&s.cluster, &s.nodes).with(&s.notices).with_volumes(s)
     };
-    let reports: Vec<Report> = sites.iter().map(of_site).collect();
+    let reports: Vec<Report> = sites.iter().enumerate().map(of_site).collect();
     match output {
         Some(Output::Json) => serde_json::to_string_pretty(&reports)
             .map(|text| text + "\n")
@@ -150,13 +151,27 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     }
     if let Some(it) = &r.disk_replacement {
         let _ = writeln!(out, "replace  {}: {}", it.member, it.message);
-        let _ = writeln!(out, "         if the command is not running, resume it with `{}`", it.resume);
+        let _ = writeln!(
+            out,
+            "         to {}, run `{}`",
+            if it.is_paused { "resume it" } else { "follow it" },
+            it.resume
+        );
     }
     if let Some(why) = &r.disk_replacement_error {
         let _ = writeln!(out, "replace  {why}");
     }
     if let Some(removal) = &r.removal {
         let _ = writeln!(out, "removal  {}: {:?}  for {}", removal.member, removal.phase, ago(removal.since));
+    }
+    for it in r
+        .operations
+        .iter()
+        .filter(|it| it.parent.is_none() && it.kind != holdfast_crds::operation::Kind::Proof)
+    {
+        let progress =
+            it.progress_at.map(|at| format!("  last progress {} ago", ago(at))).unwrap_or_default();
+        let _ = writeln!(out, "open     {}: {:?}, {}{progress}", it.kind.word(), it.stage, it.what);
     }
     for p in &r.pending {
         let text = format!(
@@ -256,7 +271,7 @@ mod tests {
 
     #[test]
     fn one_site_is_shown_in_detail_and_without_colour_outside_a_terminal() {
-        let text = show(&[site(&json!({}), &proving())], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site(&json!({}), &proving())], &[], None, false, Style::PLAIN, now()).unwrap();
         let expected = "\
 objects/site-a  Running  layout 4  Garage v2.5.0
 proof    ScanningBlocks  1/3 nodes  for 2m5s
@@ -277,7 +292,7 @@ Foreign=True Whatever (4m5s)
     #[test]
     fn several_sites_are_a_line_each() {
         let sites = vec![site(&json!({}), &proving()), site(&json!({}), &json!({}))];
-        let text = show(&sites, None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&sites, &[], None, false, Style::PLAIN, now()).unwrap();
         assert_eq!(
             text,
             "NAMESPACE  NAME    PHASE    REPLICATED  REASON     VERIFIED  SERVICE\n\
@@ -292,7 +307,7 @@ Foreign=True Whatever (4m5s)
         status["nodeLocalService"] = json!({"pool": "fast", "kubernetesNode": "kn-3", "operation": "OutOfService",
             "phase": "OutOfService", "safeSince": "2026-01-02T03:03:00Z"});
         let held = json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-3"});
-        let text = show(&[site(&held, &status)], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site(&held, &status)], &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(
             text.contains(
                 "service  OutOfService of fast/kn-3: OutOfService  safe to service since 2026-01-02T03:03:00Z"
@@ -301,18 +316,18 @@ Foreign=True Whatever (4m5s)
         );
         status["nodeLocalService"] = json!({"pool": "fast", "kubernetesNode": "kn-3", "operation": "ReplaceIdentity",
             "phase": "Settling", "replacement": {"oldNodeId": id(3), "newNodeId": id(9)}});
-        let text = show(&[site(&json!({}), &status)], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site(&json!({}), &status)], &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.contains("old identity 0303030303030303  new identity 0909090909090909"), "{text}");
     }
 
     #[test]
     fn a_pending_hold_is_shown_as_requested_and_never_as_safe() {
         let asked = json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-2"});
-        let text = show(&[site(&asked, &proving())], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site(&asked, &proving())], &[], None, false, Style::PLAIN, now()).unwrap();
         let line = "request  do not touch the disk: hold of fast/kn-2 is requested, and the operator has not processed it yet\n";
         assert!(text.contains(line), "{text}");
         let both = vec![site(&asked, &proving()), site(&json!({}), &json!({}))];
-        let text = show(&both, None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&both, &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.contains("hold requested fast/kn-2"), "{text}");
     }
 
@@ -329,7 +344,7 @@ Foreign=True Whatever (4m5s)
         ]});
         let mut site = site(&json!({}), &status);
         site.notices.extend(crate::machines::down_by_status(&site));
-        let text = show(&[site], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site], &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.starts_with("objects/site-a: Node kn-3 is down\n"), "{text}");
         assert!(!text.contains("next: Wait") && !text.contains("holdfast verify"), "{text}");
         let lost = json!({"conditions": [condition("FullyReplicated", "False", "MetadataMayBeLost", "m")]});
@@ -351,12 +366,12 @@ Foreign=True Whatever (4m5s)
             site.notices.push(Notice::new(crate::notice::Reason::OperatorNotRunning, "stopped"));
             site
         };
-        let text = show(&[stale()], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[stale()], &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(!text.contains("safe to service") && text.contains("next: Do not stop a machine"), "{text}");
         let two: Vec<_> = std::iter::repeat_with(stale).take(2).collect();
-        let summary = show(&two, None, false, Style::PLAIN, now()).unwrap();
+        let summary = show(&two, &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(summary.starts_with("objects/site-a: stopped\n"), "{summary}");
-        let json = show(&[stale()], Some(Output::Json), false, Style::PLAIN, now()).unwrap();
+        let json = show(&[stale()], &[], Some(Output::Json), false, Style::PLAIN, now()).unwrap();
         let json: Value = serde_json::from_str(&json).unwrap();
         assert_eq!(json[0]["notices"], json!([{"reason": "OperatorNotRunning", "message": "stopped"}]));
         assert_eq!(json[0]["service"].get("safeSince"), None);
@@ -366,14 +381,14 @@ Foreign=True Whatever (4m5s)
     fn a_silent_garage_is_noted_at_every_node() {
         let mut status = proving();
         status["conditions"][0]["reason"] = json!("NotObserved");
-        let text = show(&[site(&json!({}), &status)], None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&[site(&json!({}), &status)], &[], None, false, Style::PLAIN, now()).unwrap();
         assert_eq!(text.matches("did not answer; counters are outdated").count(), 2, "{text}");
         assert!(text.contains("Down, retried in"), "{text}");
         // Before Garage ever answered, GarageNodes have no status.
         let mut fresh = member(1);
         fresh.status = None;
         let sites = [Site::new(cluster(&json!({}), &json!({})), vec![fresh])];
-        let text = show(&sites, None, false, Style::PLAIN, now()).unwrap();
+        let text = show(&sites, &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.contains("not observed yet"), "{text}");
     }
 
@@ -381,11 +396,12 @@ Foreign=True Whatever (4m5s)
     fn json_and_yaml_are_the_same_data() {
         let sites = [site(&json!({"garage.rajsingh.info/verify-redundancy": "two"}), &proving())];
         let json: Value =
-            serde_json::from_str(&show(&sites, Some(Output::Json), false, Style::PLAIN, now()).unwrap())
+            serde_json::from_str(&show(&sites, &[], Some(Output::Json), false, Style::PLAIN, now()).unwrap())
                 .unwrap();
-        let yaml: Value =
-            serde_norway::from_str(&show(&sites, Some(Output::Yaml), false, Style::PLAIN, now()).unwrap())
-                .unwrap();
+        let yaml: Value = serde_norway::from_str(
+            &show(&sites, &[], Some(Output::Yaml), false, Style::PLAIN, now()).unwrap(),
+        )
+        .unwrap();
         assert_eq!(json, yaml);
         assert_eq!(json[0]["proof"]["requestPending"], true);
         assert_eq!(json[0]["nodes"][1]["resyncQueueLength"], 1200);
@@ -395,7 +411,7 @@ Foreign=True Whatever (4m5s)
     #[test]
     fn a_terminal_gets_bars_and_colours() {
         let style = Style { colour: true, bars: true };
-        let text = show(&[site(&json!({}), &proving())], None, false, style, now()).unwrap();
+        let text = show(&[site(&json!({}), &proving())], &[], None, false, style, now()).unwrap();
         assert!(text.contains("████████░░░░  71%") && text.contains("\x1b[32mdone"), "{text}");
     }
 }

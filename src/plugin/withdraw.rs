@@ -2,15 +2,12 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use holdfast_crds::requests::RequestKind;
+use holdfast_reconciler::client::Error;
 
-use crate::cluster::Site;
-use crate::request::{self, Change, Plan};
-use crate::{Failure, code, writers};
-
-/// The key of an annotation without its prefix.
-pub fn short(key: &str) -> &str {
-    key.rsplit_once('/').map_or(key, |(_, name)| name)
-}
+use crate::cluster::{Cluster, Site};
+use crate::request::{self, Mode, Plan};
+pub use crate::request::{short, withdraw as any};
+use crate::{Failure, factor};
 
 /// Reads the name of any request in the table.
 pub fn parser() -> impl TypedValueParser<Value = RequestKind> {
@@ -23,49 +20,26 @@ pub fn named(name: &str) -> Option<RequestKind> {
     RequestKind::all().find(|kind| short(kind.key()) == name)
 }
 
-/// Withdraws a request.
-pub fn any(site: &Site, kind: RequestKind) -> Result<Plan, Failure> {
-    let key = kind.key();
-    if kind == RequestKind::Hold {
-        return request::release(site);
+/// Withdraws a request of a site. That of a higher factor goes together with the factor.
+pub async fn run(api: &Cluster, cluster: &str, request: RequestKind, mode: Mode) -> Result<(), Failure> {
+    if request == RequestKind::RaiseFactor
+        && let site = Box::pin(api.site(cluster)).await?
+        && factor::reversible(&site.cluster).is_some()
+    {
+        return Box::pin(factor::withdraw(api, &site, mode == Mode::DryRun)).await;
     }
-    if site.cluster.annotation(key).is_none() {
-        return Err(Failure::with(
-            code::NOTHING,
-            format!("{} has no request {key} to withdraw", site.name()),
-        ));
-    }
-    let stays = match kind {
-        RequestKind::Verify => "; a proof that has begun continues",
-        RequestKind::VerifyContent => "; the proof is cancelled, or its result is removed",
-        RequestKind::Rebuild => {
-            "; no member begins another turn, and each keeps the engine and the volumes that it has"
-        }
-        RequestKind::AcceptMetadataLoss => "; a loss that the operator has already accepted stays accepted",
-        RequestKind::AcknowledgeUnverified => {
-            "; a member that is already stopped stays stopped until its release"
-        }
-        RequestKind::Replace => "; a completed replacement is not undone",
-        _ => "; what the operator has already done is not undone",
-    };
-    let means = format!("the request {} is withdrawn{stays}", short(key));
-    let then = format!("run `kubectl holdfast status{}`", site.arguments());
-    let mut plan = request::plan(site, Change::one(key, None), means, then)?;
-    plan.warnings.extend(writers::applied_by(&site.cluster, key).map(|manager| {
-        format!("{manager:?} applies {key} from a manifest: remove it there too, or the request comes back")
-    }));
-    Ok(plan)
+    api.perform(cluster, |site| any(site, request), false, mode).await
 }
 
 /// Withdraws the replacement of this member, and of no other. Its GarageNode may be gone.
-pub fn replacement(site: &Site, member: &str) -> Result<Plan, Failure> {
+pub fn replacement(site: &Site, member: &str) -> Result<Plan, Error> {
     if let Some(asked) = request::requested_replacement(site).map(|request| request.pair)
         && asked.to_string() != member
         && request::member_named(site, member)? != asked
     {
         let what =
             format!("the replacement that is requested is that of {asked}; name that member to withdraw it");
-        return Err(Failure::with(code::NOTHING, what));
+        return Err(Error::nothing(what));
     }
     any(site, RequestKind::Replace)
 }
@@ -89,7 +63,10 @@ mod tests {
             let asked = site_with(json!({kind.key(): "value"}));
             let patch = request::patch(&asked, &any(&asked, kind).unwrap());
             assert_eq!(patch["metadata"]["annotations"], json!({kind.key(): null}));
-            assert_eq!(any(&site_with(json!({})), kind).unwrap_err().code, code::NOTHING);
+            assert_eq!(
+                any(&site_with(json!({})), kind).unwrap_err().kind,
+                holdfast_reconciler::client::ErrorKind::Nothing
+            );
         }
     }
 

@@ -497,6 +497,32 @@ tests:
               summary: The removal of a member of objects/site-a is not making progress.
               description: Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
 
+  - name: a disk replacement that waits for an administrator, and operations that may last
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-a",operation="replace-disk",stage="Paused"}
+        values: 0x70
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-a",operation="hold",stage="Running",parent="replace-disk"}
+        values: 0x70
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-b",operation="hold",stage="Running"}
+        values: 0x70
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-c",operation="rebuild",stage="Running"}
+        values: 0+60x70
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-d",operation="removal",stage="Running"}
+        values: 0x70
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-d",type="MemberRemoved",status="False",reason="Stalled"}
+        values: 1x70
+    alert_rule_test:
+      - { eval_time: 60m, alertname: GarageOperationStalled, exp_alerts: [] }
+      - eval_time: 67m
+        alertname: GarageOperationStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, operation: replace-disk, stage: Paused }
+            exp_annotations:
+              runbook: docs/src/operations.md#an-operation-does-not-progress
+              summary: The operation replace-disk of objects/site-a has made no progress for an hour.
+              description: A member may be out of service. Run kubectl holdfast status, which says what the operation is waiting for.
+
   - name: a rolling rebuild that stalls, and one that is paused
     interval: 1m
     input_series:

@@ -60,6 +60,15 @@ pub fn suite() -> Suite {
     ])
 }
 
+/// The operations that the operator carries out on its own, on the same site.
+pub fn unattended() -> Suite {
+    Suite::on_real_kubelets(vec![
+        test!(Soak, the_example_comes_up_and_serves_clients_through_its_service),
+        test!(Soak, a_disk_is_replaced_under_load_after_one_apply),
+        test!(Soak, a_rebuild_of_three_members_ends_although_its_plugin_is_killed_in_the_first_turn),
+    ])
+}
+
 async fn scenario() -> Result<Scenario> {
     Ok(SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?)
 }
@@ -271,6 +280,63 @@ async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_tha
     assert_eq!(scenario.blocks_of_first_objects("kn-2", FIRST).await?, FIRST_OBJECTS);
     assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
 
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn a_disk_is_replaced_under_load_after_one_apply(bed: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let (admin, member) = (&scenario.admin, &scenario.moved);
+    let identity = admin.site.identity(&bed, member).await?;
+    bed.apply(&claims::manifest("kn-2", SECOND)?).await?;
+    admin.apply_annotation("replace-disk-request", Some(&format!("{member}/{identity}"))).await?;
+    admin.kubectl("wait garagecluster/site-a --for=condition=DiskReplaced --timeout=15m").await?;
+    assert_ne!(admin.site.identity(&bed, member).await?, identity);
+    assert_eq!(scenario.blocks_of_first_objects("kn-2", SECOND).await?, FIRST_OBJECTS);
+    assert_eq!(scenario.delete_old_volumes(&admin.run("status", 0).await?).await?, 2);
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn a_rebuild_of_three_members_ends_although_its_plugin_is_killed_in_the_first_turn(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
+    let paths = ["metadata", "data"].map(|volume| claims::path(FIRST, volume)).join(" ");
+    scenario.nodes.shell("kn-2", &format!("find {paths} -mindepth 1 -delete")).await?;
+    for (node, set) in [("kn-1", SECOND), ("kn-2", FIRST), ("kn-3", SECOND)] {
+        bed.apply(&claims::manifest(node, set)?).await?;
+    }
+    // The operator may not retain a volume, and the plugin will not be there when the last one is needed.
+    let last = admin.volume_of("metadata-site-a-storage-2-0").await?;
+    admin
+        .kubectl(&format!(
+            r#"patch persistentvolume {last} --patch {{"spec":{{"persistentVolumeReclaimPolicy":"Delete"}}}}"#
+        ))
+        .await?;
+    let identities = "get garagenodes -o jsonpath={.items[*].status.nodeId}";
+    let before = admin.kubectl(identities).await?;
+    let mut run = admin.start("rebuild --engine sqlite --yes")?;
+    run.prints("Rebuilding site-a-storage-0").await?;
+    drop(run);
+    admin.kubectl("wait garagecluster/site-a --for=condition=MembersRebuilt --timeout=40m").await?;
+    assert!(admin.kubectl(identities).await?.split(' ').all(|identity| !before.contains(identity)));
+    assert_eq!(
+        admin.kubectl("get garagecluster site-a -o jsonpath={.status.runningConfig.databaseEngine}").await?,
+        "sqlite"
+    );
+    let status = admin.run("status", 0).await?;
+    assert!(status.contains(&format!("delete persistentvolume {last}")), "{status}");
+    assert_eq!(scenario.delete_old_volumes(&status).await?, 3);
     let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
     scenario.admin.read_back(&scenario.load).await?;

@@ -60,6 +60,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("kubelet_claims", kubelet_claims::suite()),
         ("operate", operate::suite()),
         ("factor", factor::suite()),
+        ("kubelet_unattended", kubelet_claims::unattended()),
         ("kubelet_migrate", kubelet_migrate::suite()),
         ("rollouts", rollouts::suite()),
         ("service_faults", service_faults::suite()),

@@ -7,12 +7,10 @@ use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::plugin::{Then, killed_and_then};
 use holdfast_tests::population::Population;
 use holdfast_tests::site::{Member, Pool, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
-use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 const OBJECTS: usize = 20_000;
@@ -129,27 +127,13 @@ async fn a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load(b
     load.run(Pace { object_size: 4_000, pause: Duration::from_millis(500), writers: 1 });
     let (mark, last_pod) = (bed.audit_mark()?, site.claim_member(&bed, &names[2]).await?.uid);
 
-    let command =
-        "rebuild -n objects site-a --engine sqlite --storage-class fast --data-size 2Gi --yes --keep-waiting";
-    let pause = async || admin.run("rebuild --pause", 0).await;
-    let after = async |write: String| {
-        if write == "Hold" {
-            eventually("the rebuild is paused", pause).await.unwrap();
-        }
-        if !write.contains('/') {
-            let kill = async || Ok(bed.signal_leader(Signal::SIGKILL).await?);
-            println!("{write}: killed {}", eventually("a leader is killed", kill).await.unwrap());
-        }
-        Then::RunAgain
-    };
-    let mut runs = killed_and_then(&bed, &command.split(' ').collect::<Vec<_>>(), after).await?;
-    println!("{}", runs.output);
-    runs.steps.dedup();
-    assert_eq!(
-        runs.steps,
-        ["Verify", "Hold", "SetAside", "NewDisks", "Release", "Replace", "Refill", "Done"]
-    );
-    assert!(runs.code == Some(3) && runs.output.contains("the rebuild is paused"), "{:?}", runs.code);
+    let mut run =
+        admin.start("rebuild --engine sqlite --storage-class fast --data-size 2Gi --yes --keep-waiting")?;
+    run.prints("Rebuilding site-a-storage-0").await?;
+    drop(run);
+    eventually("the rebuild is paused", async || admin.run("rebuild --pause", 0).await).await?;
+    let steps = admin.kill_operator_at_each_step(CONDITION, "Paused").await?;
+    assert_eq!(steps[..7], ["Verify", "Hold", "SetAside", "NewDisks", "Release", "Replace", "Refill"]);
     let paused = site.wait_reason(&bed, CONDITION, "Paused", WITHIN).await?;
     assert_eq!(paused["message"], "1 of 3 members are rebuilt, and the rebuild is paused");
     assert!(admin.run("status", 0).await?.contains(&format!("remaining: {}, {}", names[1], names[2])));
@@ -163,7 +147,9 @@ async fn a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load(b
     assert_eq!(site.claim_member(&bed, &names[2]).await?.uid, last_pod, "a rollout has restarted it");
 
     load.store().set_endpoints(&[site.claim_member(&bed, &names[0]).await?.s3()]);
-    let output = admin.start("rebuild --resume --yes --keep-waiting")?.ends(0).await?;
+    admin.run("withdraw rebuild-paused", 0).await?;
+    admin.kill_operator_at_each_step(CONDITION, "Completed").await?;
+    let output = admin.start("rebuild --yes --keep-waiting")?.ends(0).await?;
     println!("{output}");
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
@@ -263,20 +249,23 @@ async fn a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_
     let metadata = |node: &str| bed.disks.path(node, &path);
     let aside = metadata("kn-11").join(format!("before-rebuild-{}", &identity[..16]));
 
-    let command = ["rebuild", "-n", "pools", "--engine", "sqlite", "--yes", "--keep-waiting"];
-    let until_the_pod =
-        async |write: String| if write.ends_with("/pods") { Then::Stop } else { Then::RunAgain };
-    println!("{}", killed_and_then(&bed, &command, until_the_pod).await?.output);
+    // A hold that is applied from a manifest keeps the turn from releasing its member.
+    let mut run = admin.start("rebuild --engine sqlite --yes --keep-waiting")?;
+    run.prints("Take the member out of service").await?;
+    admin.apply_annotation("node-local-out-of-service", Some("fast/kn-11")).await?;
+    drop(run);
     let is_aside =
         async || if aside.join("db.lmdb").exists() { Ok(()) } else { Err("it is in place".into()) };
     eventually("the database is set aside", is_aside).await?;
-    admin.run("replace-disk kn-11 --cancel --yes", 0).await?;
+    admin.run("cancel --operation replace-disk --yes", 0).await?;
+    admin.site.wait_reason(&bed, CONDITION, "Waiting", WITHIN).await?;
     admin.wait_for("release").await?;
     await_engines(&admin, ["lmdb"; 3]).await?;
     assert!(!aside.exists() && admin.site.identity(&bed, "kn-11").await? == identity);
 
     let mut run = admin.start("rebuild --yes --keep-waiting")?;
     run.prints("Rebuilding fast/kn-11").await?;
+    run.prints("Take the member out of service").await?;
     admin.run("withdraw rebuild", 0).await?;
     assert!(run.ends(3).await?.contains("was withdrawn"));
     admin.site.wait_reason(&bed, CONDITION, "Incomplete", WITHIN).await?;

@@ -114,7 +114,7 @@ async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> Te
 
     claims::add_volumes(bed, "kn-3", "second").await?;
     let command = format!("replace-disk {member} --yes --keep-waiting");
-    // After Ctrl-C, the log says what the command was waiting for, and the same command resumes.
+    // After Ctrl-C, the log says what the command was waiting for, and the same command follows the replacement again.
     let first = admin.start(&command)?;
     site.wait(bed, "the scans of the first proof", WITHIN, |object| {
         let proof = &object["status"]["redundancy"]["verification"];
@@ -123,7 +123,10 @@ async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> Te
     .await?;
     first.interrupt()?;
     let interrupted = first.ends(130).await?;
-    assert!(interrupted.contains("\n  after ") && interrupted.contains("To resume"), "{interrupted}");
+    assert!(
+        interrupted.contains("\n  after ") && interrupted.contains("The operator continues"),
+        "{interrupted}"
+    );
     let output = admin.run(&command, 0).await?;
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");

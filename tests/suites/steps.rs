@@ -60,6 +60,51 @@ impl Admin {
         Ok(Running::start(&self.bed, &args)?)
     }
 
+    /// Applies one annotation as a Git tool would; `None` reverts that.
+    pub async fn apply_annotation(&self, name: &str, value: Option<&str>) -> Result<String> {
+        let mut object = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
+            "metadata": {"name": self.site.name, "namespace": self.site.namespace}});
+        if let Some(value) = value {
+            object["metadata"]["annotations"] = json!({format!("garage.rajsingh.info/{name}"): value});
+        }
+        let (manager, object) = (format!("--field-manager=git-{name}"), object.to_string());
+        let apply = ["apply", "--server-side", &manager, "-f", "-"];
+        Ok(self.bed.kubectl_with_warnings(&apply, Some(&object)).await?.1)
+    }
+
+    /// The record of the current or last disk replacement.
+    pub async fn replacement(&self) -> Result<Value> {
+        let annotations = self.site.get(&self.bed.client).await?.metadata.annotations.unwrap_or_default();
+        Ok(annotations
+            .get("garage.rajsingh.info/replace-disk")
+            .map_or(Ok(Value::Null), |text| serde_json::from_str(text))?)
+    }
+
+    /// Kills the operator whenever a replacement has reached another step, or has changed a claim or a Pod of its own, until a condition
+    /// has this reason. Returns the steps.
+    pub async fn kill_operator_at_each_step(&self, kind: &str, reason: &str) -> Result<Vec<String>> {
+        let (mut steps, mut last) = (Vec::<String>::new(), String::new());
+        loop {
+            let (record, site) = (self.replacement().await?, json!(self.site.get(&self.bed.client).await?));
+            let step = record["step"].as_str().unwrap_or_default();
+            steps.extend(
+                (!step.is_empty() && steps.last().is_none_or(|last| last != step)).then(|| step.to_owned()),
+            );
+            if holdfast_tests::site::condition(&site, kind)["reason"] == reason {
+                return Ok(steps);
+            }
+            let objects = self.kubectl("get pvc,pods -o name").await?;
+            let objects: Vec<&str> =
+                objects.lines().filter(|it| !it.starts_with("pod/") || it.ends_with("-disk-task")).collect();
+            let state = format!("{step} {} {objects:?}", site["status"]["keptVolumes"]);
+            if state != std::mem::replace(&mut last, state.clone()) && !step.is_empty() {
+                let kill = async || Ok(self.bed.signal_leader(nix::sys::signal::Signal::SIGKILL).await?);
+                println!("{step}: killed {}", eventually("a leader is killed", kill).await?);
+            }
+            sleep(Duration::from_millis(500)).await;
+        }
+    }
+
     /// Runs kubectl in the site's namespace. No argument may contain a space.
     pub async fn kubectl(&self, words: &str) -> Result<String> {
         let args: Vec<&str> = ["-n", &self.site.namespace].into_iter().chain(words.split(' ')).collect();

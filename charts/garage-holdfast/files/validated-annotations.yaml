@@ -8,6 +8,10 @@
 - garage.rajsingh.info/restart-at
 - garage.rajsingh.info/verify-content
 - garage.rajsingh.info/raise-replication-factor
+- garage.rajsingh.info/replace-disk-request
+- garage.rajsingh.info/replace-disk-unverified
+- garage.rajsingh.info/replace-disk-node-is-off
+- garage.rajsingh.info/replace-disk-swapped
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

@@ -147,6 +147,24 @@ spec:
               The removal of a member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
               Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
+        - alert: GarageOperationStalled
+          expr: >-
+            (
+              time() - garage_holdfast_operation_progress_timestamp_seconds{parent="",stage="Running",operation!="hold"} > 3600
+              or time() - garage_holdfast_operation_progress_timestamp_seconds{parent="",operation="replace-disk"} > 3600
+            ) unless on (namespace, cluster) garage_holdfast_condition{reason="Stalled"} == 1
+          for: 5m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "operations.md#an-operation-does-not-progress") | nindent 12 }}
+            summary: >-
+              The operation {{ `{{ $labels.operation }}` }} of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has made no progress for an hour.
+            description: >-
+              A member may be out of service. Run kubectl holdfast status, which says what the operation is waiting for.
         - alert: GarageRebuildStalled
           expr: >-
             garage_holdfast_condition{type="MembersRebuilt",reason=~"Stalled|Refused"} == 1

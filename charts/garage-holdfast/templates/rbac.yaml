@@ -1,4 +1,5 @@
 {{- $members := include "holdfast.members" . | fromJson }}
+{{- $disks := .Values.diskReplacement | default dict }}
 {{- $name := include "holdfast.name" . }}
 {{- $labels := include "holdfast.labels" . }}
 {{- /* In the release's own namespace: the Lease and the Secret of the certificate authority. */}}
@@ -49,9 +50,20 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 rules:
   # patch: the activation label (pools, holds) and the records of a member's identity (pools, replacements).
+  # taint is no verb of Kubernetes. The operator asks for it before it declares a Node out of service.
   - apiGroups: [""]
     resources: [nodes]
-    verbs: [get, list, watch, patch]
+    verbs: [get, list, watch, patch{{ if eq (toString $disks.taintNodes) "true" }}, taint{{ end }}]
+  {{- if $members.manage }}
+  # A disk replacement deletes a claim only after it has seen that the volume is retained.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list{{ if eq (toString $disks.patchVolumes) "true" }}, patch{{ end }}]
+  # A rebuild stops a member only if its new claims can get volumes.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [list]
+  {{- end }}
   {{- if include "holdfast.buckets" . }}
   # A GarageReferenceGrant can select namespaces by label, and nothing is deleted in Garage with the namespace of its cluster.
   - apiGroups: [""]
@@ -116,14 +128,14 @@ rules:
     resources: [pods]
     verbs: [get, list, watch, delete{{ if $members.manage }}, patch{{ end }}]
   {{- if and $members.manage (ne (toString $members.dryRunPods) "false") }}
-  # Used only for a dry run, which shows whether the next Pod of a member would be admitted.
+  # The Pods that check new disks, and a dry run that shows whether the next Pod of a member would be admitted.
   - apiGroups: [""]
     resources: [pods]
     verbs: [create]
   {{- end }}
   - apiGroups: [apps]
     resources: [daemonsets]
-    verbs: [list, watch{{ if $members.manage }}, create, update{{ end }}]
+    verbs: [get, list, watch{{ if $members.manage }}, create, update{{ end }}]
   # Read by name only: the admin token that the cluster names, and the copies that the Pods mount. update: the owners of a copy.
   - apiGroups: [""]
     resources: [secrets]

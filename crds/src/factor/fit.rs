@@ -9,12 +9,13 @@ use super::FactorRequest;
 use crate::claims::{Volumes, group_capacity, group_size, is_manual, slot_name};
 use crate::ids::{NodeId, Quoted};
 use crate::node::GarageNode;
+use crate::operation::{Kind, Start, Stored};
 use crate::placement::Locations;
+use crate::removal;
 use crate::removal::fit::{self, Disk, Holder};
 use crate::spec::{ConsistencyMode, ZoneRedundancyMode};
 use crate::units::count;
 use crate::v1beta2::GarageCluster;
-use crate::{rebuild, removal};
 
 /// What an administrator is told before the change.
 pub const UNSUPPORTED: &str = "Garage does not officially support a change of the replication factor. Make sure that you have a backup of the objects";
@@ -77,31 +78,9 @@ pub fn check_request(cluster: &GarageCluster, request: FactorRequest, running: i
     }
 }
 
-/// A paused rebuild counts too, because it can be resumed at any time.
-pub(crate) fn check_no_rebuild(state: rebuild::State) -> Result<(), String> {
-    if state.is_requested || state.has_turn {
-        return Err("a rolling rebuild is requested; finish it first, or withdraw it".to_owned());
-    }
-    Ok(())
-}
-
 /// The operation that must end first, with the next step.
 pub fn check_idle(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Result<(), String> {
-    check_no_rebuild(cluster.rebuild())?;
-    let other = if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
-        format!("the maintenance of {}", Quoted(&service.member()))
-    } else if cluster.removal_under_way().is_some()
-        || !removal::requests(cluster, nodes.iter().copied()).is_empty()
-    {
-        "the removal of a member".to_owned()
-    } else if cluster.is_replacing_disk() {
-        "`kubectl holdfast replace-disk`".to_owned()
-    } else if let Some(member) = cluster.renewed_member() {
-        format!("the restart of {}", Quoted(&member.member()))
-    } else {
-        return Ok(());
-    };
-    Err(format!("{other} has not ended; finish it first"))
+    Start::of(Kind::Factor).may_begin(&Stored::new(cluster, nodes.iter().copied()).activities())
 }
 
 /// The fewest zones that the spec or the layout asks for.

@@ -76,8 +76,18 @@ pub mod annotation {
             ACKNOWLEDGE_UNVERIFIED = "node-local-out-of-service-acknowledge-unverified";
             /// `pool/kubernetes-node/old-64-hex-id`: authorizes replacing exactly that identity, once.
             REPLACE_IDENTITY = "node-local-replace-identity";
-            /// JSON: the plan and the current step of `kubectl holdfast replace-disk`. The operator only reads its progress.
+            /// JSON: the plan and the current step of a disk replacement.
             REPLACE_DISK = "replace-disk";
+            /// `MEMBER/IDENTITY` and options: replace the disks of this member.
+            REPLACE_DISK_REQUEST = "replace-disk-request";
+            /// Confirms that the member may be stopped without a proof.
+            REPLACE_DISK_UNVERIFIED = "replace-disk-unverified";
+            /// Confirms that the member's machine is powered off.
+            REPLACE_DISK_NODE_IS_OFF = "replace-disk-node-is-off";
+            /// Confirms that the new disks are in place.
+            REPLACE_DISK_SWAPPED = "replace-disk-swapped";
+            /// The image of the Pods that work on the disks during a replacement or a rebuild.
+            REPLACE_DISK_IMAGE = "replace-disk-image";
             /// The exact image that may start on members without a metadata snapshot.
             UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
             /// An RFC 3339 time: a rollout restarts each member whose Pod was created before it.
@@ -86,6 +96,8 @@ pub mod annotation {
             REBUILD = "rebuild";
             /// `"true"`: the rolling rebuild stops after the member whose turn it is.
             REBUILD_PAUSED = "rebuild-paused";
+            /// The token of a rebuild that an earlier release began: the operator continues it.
+            REBUILD_RESUMED = "rebuild-resumed";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.

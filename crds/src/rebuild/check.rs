@@ -1,12 +1,10 @@
 //! V35: whether a site can be rebuilt. Admission checks the request, and the reconciler checks again before each member.
 
 use crate::claims::{Volume, Volumes};
-use crate::ids::Quoted;
-use crate::names::annotation::cluster::OUT_OF_SERVICE;
 use crate::node::{GarageNode, PartitionStatus};
+use crate::operation::{Kind, Start, Stored};
 use crate::removal::{self, fit};
 use crate::spec::DatabaseEngine;
-use crate::status::ServicePhase;
 use crate::units::coarse_size;
 use crate::v1beta2::GarageCluster;
 
@@ -71,32 +69,8 @@ pub fn idle<'n>(
             "another operator is working on the layout ({what}); wait until it has finished"
         ));
     }
-    if let Some(change) = cluster.factor_change().filter(|change| change.phase.is_open()) {
-        return Err(format!("{}; wait until that has ended", change.describe()));
-    }
-    let requested = removal::requests(cluster, nodes.clone()).first().and_then(|node| node.member());
-    let leaving = cluster.removal_under_way().map(|it| it.member.clone());
-    if let Some(member) = leaving.or(requested.map(|member| member.to_string())) {
-        return Err(format!("the removal of {member} has not ended; finish or withdraw it"));
-    }
-    if let Some(service) =
-        cluster.service().filter(|it| it.is_under_way() || it.phase == ServicePhase::Waiting)
-    {
-        let what = if service.is_hold() { "hold" } else { "replacement" };
-        return Err(format!("the {what} of {} has not ended; finish it first", service.member()));
-    }
-    let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.as_ref());
-    if let Some(held) =
-        cluster.annotation(OUT_OF_SERVICE).filter(|it| !spent.is_some_and(|s| s.is_spent_hold(it)))
-    {
-        return Err(format!("a hold of {} is requested; release it first", Quoted(held)));
-    }
-    if cluster.is_replacing_disk() {
-        return Err("`kubectl holdfast replace-disk` has not finished; resume or cancel it".to_owned());
-    }
-    if let Some(member) = cluster.renewed_member() {
-        return Err(format!("a rollout is restarting {}; wait until it is back", member.member()));
-    }
+    Start::of(Kind::Rebuild)
+        .may_begin(&Stored::new(cluster, nodes.clone().into_iter().collect::<Vec<_>>()).activities())?;
     let members: Vec<_> = nodes.into_iter().filter_map(|node| Some((node.member()?, node))).collect();
     if let Some((member, _)) = members.iter().find(|(_, node)| node.is_suspended()) {
         return Err(format!("{member} is suspended; end its suspension"));

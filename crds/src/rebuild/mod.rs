@@ -11,6 +11,7 @@ use crate::claims::{self, Claim, Volumes};
 use crate::ids::NodeId;
 use crate::names::annotation::cluster::{REBUILD, REBUILD_PAUSED};
 use crate::node::GarageNode;
+use crate::replace_disk::Step;
 use crate::requests::RequestToken;
 use crate::spec::DatabaseEngine;
 use crate::status::{SpentRequests, Time};
@@ -27,6 +28,9 @@ pub struct MemberRebuild {
     pub engine: String,
     /// The generation that it rolls out.
     pub generation: i64,
+    /// The engine, the storage classes and the sizes that it leads to. Unset if an earlier release began it, whose plugin took the steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
     /// When it last made progress. Unset unless it is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_at: Option<Time>,
@@ -144,6 +148,13 @@ impl GarageCluster {
         self.rebuild().is_under_way()
     }
 
+    /// Whether a turn of the requested rebuild was cancelled, so that no other begins until the rebuild is resumed.
+    pub fn has_cancelled_turn(&self) -> bool {
+        self.disk_replacement().is_some_and(|turn| {
+            turn.is_rebuild && turn.step == Step::Cancelled && turn.request.as_deref() == self.rebuild_token()
+        })
+    }
+
     /// `spec.database.engine`, or its default.
     pub fn engine(&self) -> DatabaseEngine {
         self.spec.database.as_ref().and_then(|database| database.engine).unwrap_or_default()
@@ -182,6 +193,15 @@ pub fn wanted_volumes(
         Some(group) => own.as_rebuilt(group),
         None => own,
     })
+}
+
+impl claims::Volume {
+    /// Its name, size and class, if the operator creates its claim.
+    pub fn describe(&self) -> Option<String> {
+        let claim = self.managed()?;
+        let class = claim.storage_class_name.as_deref().unwrap_or("the default class");
+        Some(format!("{} {} on {class}", self.name, claim.size))
+    }
 }
 
 impl Volumes {

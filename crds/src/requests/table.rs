@@ -9,6 +9,7 @@
 use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken, RestartRequest};
 use crate::factor::FactorRequest;
 use crate::names::annotation::{cluster as key, node as node_key};
+use crate::replace_disk::{DiskRequest, check_confirmation};
 use crate::status::SpentRequests;
 
 /// Checks the syntax of a value.
@@ -68,6 +69,12 @@ impl RequestSpec {
             reread_before: &[],
             unchecked_offline: None,
         }
+    }
+
+    /// An answer to a question of a disk replacement.
+    const fn confirmation(key: &'static str, meaning: &'static str) -> Self {
+        let syntax = "the value in the message of `DiskReplaced`: the member's identity and the occasion";
+        Self { check: Some(check_confirmation), protect_from_flux: true, ..Self::new(key, syntax, meaning) }
     }
 }
 
@@ -198,7 +205,7 @@ requests! {
         ..RequestSpec::new(
             key::REBUILD,
             "any token of at most 253 characters",
-            "GarageCluster. A new value requests a rolling rebuild, and permits another database engine, storage class or a smaller size. `kubectl holdfast rebuild` carries it out. Afterwards the value has no effect. An empty value is ignored.",
+            "GarageCluster. A new value requests a rolling rebuild, and permits another database engine, storage class or a smaller size. Afterwards the value has no effect. An empty value is ignored.",
         )
     },
     /// `rebuild-paused`.
@@ -261,6 +268,54 @@ requests! {
         "the name of a Node",
         "GarageCluster. Allows a replacement to put a member on this Node although another member runs there.",
     ),
+    /// `replace-disk-request`.
+    ReplaceDisk => RequestSpec {
+        check: Some(|value| if value.trim().is_empty() { Ok(()) } else { value.parse::<DiskRequest>().map(drop) }),
+        protect_from_flux: true,
+        ignored_on_create: Some("no disk is replaced"),
+        is_spent: |spent, value| value.parse().is_ok_and(|request| spent.has_disk_request(&request)),
+        reread_before: &[Disruptive::Rollout],
+        unchecked_offline: Some(("V36", "whether the member has this identity, and whether another operation is in progress")),
+        ..RequestSpec::new(
+            key::REPLACE_DISK_REQUEST,
+            "`MEMBER/64-hex-id`, then any of `token=TEXT`, `new=DISKS`, `to-node=NODE`, `pause`, `content` and `allow-system-disk=DIRECTORY`",
+            "GarageCluster. Requests the replacement of this member's disks, once for each identity and token. Removing it cancels the replacement until the member has started on new disks. An empty value is ignored.",
+        )
+    },
+    /// `replace-disk-unverified`.
+    ConfirmUnverified => RequestSpec::confirmation(
+        key::REPLACE_DISK_UNVERIFIED,
+        "GarageCluster. Confirms that the member of a disk replacement may be stopped without a proof.",
+    ),
+    /// `replace-disk-node-is-off`.
+    ConfirmNodeIsOff => RequestSpec::confirmation(
+        key::REPLACE_DISK_NODE_IS_OFF,
+        "GarageCluster. Confirms that the machine of that member is powered off, so that its Node may be tainted as out of service.",
+    ),
+    /// `replace-disk-swapped`.
+    ConfirmSwapped => RequestSpec::confirmation(
+        key::REPLACE_DISK_SWAPPED,
+        "GarageCluster. Confirms that the new disks of that member are in place.",
+    ),
+    /// `replace-disk-image`.
+    DiskImage => RequestSpec {
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::REPLACE_DISK_IMAGE,
+            "an image with the tools of BusyBox",
+            "GarageCluster. The image of the Pods that work on the disks during a disk replacement or a rebuild. The default is the operator's.",
+        )
+    },
+    /// `rebuild-resumed`.
+    RebuildResumed => RequestSpec {
+        requires: Some(RequestKind::Rebuild),
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::REBUILD_RESUMED,
+            "the token in `rebuild`",
+            "GarageCluster. Lets the operator continue a rebuild that was requested under a release in which only the plugin carried it out.",
+        )
+    },
 }
 
 requests! {

@@ -71,3 +71,19 @@ pub(crate) fn ascii(text: String) -> String {
     }
     out
 }
+
+/// "WHAT a, b, c" with at most four names, or `none`.
+pub(super) fn declared<'n>(
+    names: impl Iterator<Item = &'n str>,
+    what: &str,
+    none: &'static str,
+) -> std::borrow::Cow<'static, str> {
+    let mut names: Vec<&str> = names.collect();
+    names.sort_unstable();
+    if names.is_empty() {
+        return std::borrow::Cow::Borrowed(none);
+    }
+    let more = if names.len() > 4 { ", …" } else { "" };
+    let shown: Vec<String> = names.iter().take(4).map(|n| n.chars().take(40).collect()).collect();
+    std::borrow::Cow::Owned(format!("{what} {}{more}", shown.join(", ")))
+}

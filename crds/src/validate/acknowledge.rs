@@ -1,7 +1,8 @@
 //! V17: the acknowledgement that lets a hold begin without a proof.
 
 use super::about::{Refused, Warning};
-use super::cluster::{Edit, known_member};
+use super::edit::Edit;
+use super::members::known_member;
 use super::view::ClusterView;
 use super::{Lookup, Rule};
 use crate::ids::Quoted;

@@ -1,7 +1,7 @@
 //! V1 and V4 for a request that names a member on claims.
 
-use super::about::Refused;
-use super::cluster::{Edit, declared};
+use super::about::{Refused, declared};
+use super::edit::Edit;
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule};
 use crate::ids::{MemberName, Quoted};

@@ -1,45 +1,22 @@
 //! V1 to V9, V17 and the warnings: the annotations of a GarageCluster.
 
-use std::borrow::Cow;
-
-use super::about::{About, Findings, Refused, Warning};
+use super::about::{Findings, Refused, Warning};
+use super::edit::Edit;
+use super::members::{exact_identity, known_member, may_be_deleted_member, who_may};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image,
-    rebuild, removal, schedule, settings, transport, volumes,
+    Change, Lookup, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image, operations,
+    rebuild, removal, replace_disk, schedule, settings, transport, volumes,
 };
 use crate::convert::Version;
-use crate::ids::{MemberName, MemberRef, Quoted, Whole};
+use crate::ids::{MemberName, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
+use crate::operation::{Kind, Start};
 use crate::requests::{
     Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
 };
 use crate::spec::ReplicationSpec;
 use crate::status::SpentRequests;
-
-/// An annotation's old and new value. V3: only a change is validated.
-#[derive(Clone, Copy)]
-pub(super) struct Edit<'v> {
-    pub(super) key: &'static str,
-    old: Option<&'v str>,
-    pub(super) new: Option<&'v str>,
-}
-
-impl<'v> Edit<'v> {
-    /// The new value where it is not the old one.
-    fn set(self) -> Option<&'v str> {
-        self.new.filter(|_| self.changed())
-    }
-
-    /// The annotation as the subject of a refusal or a warning.
-    pub(super) const fn about(self) -> About {
-        About::Annotation(self.key)
-    }
-
-    pub(super) fn changed(self) -> bool {
-        self.old != self.new
-    }
-}
 
 /// The changes of all requests, with names for those that many rules read.
 struct Edits<'v> {
@@ -89,6 +66,7 @@ fn edits<'v>(change: &'v Change<ClusterView<'_>>) -> Edits<'v> {
 pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(&'r str, &'r str)> {
     let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
     let needs = edits(change).set().any(|(spec, ..)| spec.names_member)
+        || edits(change).of(RequestKind::ReplaceDisk).set().is_some()
         || disks::move_in(old, new)
         || volumes::needs_members(old, new)
         || settings::needs_members(old, new);
@@ -103,6 +81,12 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
         warnings.extend(disks::validate(old, new, lookup)?);
         warnings.extend(factor::validate(old, new, lookup)?);
         warnings.extend(rebuild::of_cluster(old, new, lookup)?);
+        warnings.extend(replace_disk::validate(
+            old,
+            new,
+            edits(change).of(RequestKind::ReplaceDisk),
+            lookup,
+        )?);
         warnings.extend(settings::validate(old, new, lookup)?);
         removal::of_cluster(old, new, lookup)?;
     }
@@ -148,8 +132,8 @@ fn requests(
     if let Some(member_name) = &hold {
         removal_was_seen(Rule::V6, edits.hold, old.spent.out_of_service.as_deref())?;
         one_hold(service, &old.spent, edits.hold, member_name)?;
-        removal::none_under_way(old, edits.hold)?;
-        factor::none_under_way(old, edits.hold, member_name)?;
+        let member = member_name.to_string();
+        operations::may_request(old, new, edits.hold, Start::of_member(Kind::Hold, &member, false))?;
         who_may(new, edits.hold)?;
         quorum(new, edits.hold, edits.acknowledge)?;
         known_member(new, edits.hold, member_name, lookup)?;
@@ -167,8 +151,8 @@ fn requests(
         return Ok(warnings);
     }
     removal_was_seen(Rule::V5, edits.replace, old.spent.replace_identity.as_deref())?;
-    removal::none_under_way(old, edits.replace)?;
-    factor::none_under_way(old, edits.replace, &request.pair)?;
+    let member = request.pair.to_string();
+    operations::may_request(old, new, edits.replace, Start::of_member(Kind::ReplaceIdentity, &member, true))?;
     who_may(new, edits.replace)?;
     if may_be_deleted_member(new, &request, lookup) {
         warnings.push(edits.replace.about().warn(format!(
@@ -340,28 +324,6 @@ fn one_hold(
     ))
 }
 
-/// V8.
-fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
-    let fact = if cluster.connect_to {
-        "spec.connectTo is set, so the storage belongs to another GarageCluster; set the annotation there"
-    } else if !cluster.storage {
-        "there is no storage tier; set the annotation on the GarageCluster that has the member"
-    } else if cluster.follower {
-        "spec.layoutManagement.siteRole is Follower, so the site is federated; see 'What is not supported' in the manual"
-    } else if cluster.remote_clusters {
-        "spec.remoteClusters is not empty, so the site is federated; see 'What is not supported' in the manual"
-    } else if cluster.other_sites {
-        "status.redundancy.coordination shows storage roles of other sites, so the site is federated; see 'What is not \
-         supported' in the manual"
-    } else {
-        return Ok(());
-    };
-    Err(edit.about().refuse(
-        Rule::V8,
-        format_args!("{} cannot be set to {}: {fact}", edit.key, Quoted(edit.new.unwrap_or_default())),
-    ))
-}
-
 /// V9. With factor 3 or more, the write quorum survives the loss of one node in every mode. With factor 2, a node that is down
 /// is already missing from the quorum, so a broken member may be held with an acknowledgement. The reconciler checks that no
 /// peer sees it up.
@@ -383,126 +345,6 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
         Rule::V9,
         format_args!("{} cannot be set to {}: {why}; {next}", edit.key, Quoted(edit.new.unwrap_or_default())),
     ))
-}
-
-/// V4.
-pub(super) fn known_member<'l>(
-    new: &ClusterView<'_>,
-    edit: Edit<'_>,
-    member: &MemberName,
-    lookup: &'l Lookup,
-) -> Result<&'l Member, Refused> {
-    let (pool, node) = match member.typed() {
-        MemberRef::Pool { pool, node } => (pool.as_str(), node.as_str()),
-        MemberRef::Claims { garage_node } => return claim_members::known(edit, garage_node, lookup),
-    };
-    let shown = Quoted(edit.new.unwrap_or_default());
-    if !new.pools.iter().any(|p| p == pool) {
-        return Err(edit.about().refuse(
-            Rule::V4,
-            format_args!(
-                "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {}",
-                edit.key,
-                Quoted(pool),
-                declared(
-                    new.pools.iter().map(|p| &**p),
-                    "use one of the declared pools:",
-                    "no pool is declared, so declare it first"
-                ),
-            ),
-        ));
-    }
-    let members = match &lookup.members {
-        Fact::Known(members) => members,
-        Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
-    };
-    let in_pool = || members.iter().filter(|m| m.pool == pool);
-    in_pool().find(|m| m.kubernetes_node == node).ok_or_else(|| {
-        edit.about().refuse(
-            Rule::V4,
-            format_args!(
-                "{}: {shown} names Kubernetes Node {}, which has no GarageNode in pool {}; {}",
-                edit.key,
-                Quoted(node),
-                Quoted(pool),
-                declared(
-                    in_pool().map(|m| &*m.kubernetes_node),
-                    "use one of its Nodes:",
-                    "the pool has no members yet, so wait for them"
-                ),
-            ),
-        )
-    })
-}
-
-/// V4: the GarageNode of a lost machine may have been deleted too. Then no member has the identity, and the reconciler checks
-/// whether the layout assigns it to the named member. If another member has the identity, the Node name is mistyped.
-fn may_be_deleted_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: &Lookup) -> bool {
-    let Fact::Known(members) = &lookup.members else { return false };
-    let (pool, node) = request.pair.key();
-    let old = request.old_node_id.to_string();
-    let has_it =
-        |m: &Member| [&m.node_id, &m.pin].into_iter().flatten().any(|id| id.eq_ignore_ascii_case(&old));
-    let mut in_pool = members.iter().filter(|m| m.pool == pool).peekable();
-    new.pools.iter().any(|declared| declared == pool)
-        && in_pool.peek().is_some()
-        && in_pool.all(|m| m.kubernetes_node != node)
-        && !members.iter().any(has_it)
-}
-
-/// "WHAT a, b, c" with at most four names, or `none`.
-pub(super) fn declared<'n>(
-    names: impl Iterator<Item = &'n str>,
-    what: &str,
-    none: &'static str,
-) -> Cow<'static, str> {
-    let mut names: Vec<&str> = names.collect();
-    names.sort_unstable();
-    if names.is_empty() {
-        return Cow::Borrowed(none);
-    }
-    let more = if names.len() > 4 { ", …" } else { "" };
-    let shown: Vec<String> = names.iter().take(4).map(|n| n.chars().take(40).collect()).collect();
-    Cow::Owned(format!("{what} {}{more}", shown.join(", ")))
-}
-
-/// V5: `status.nodeId`, and the pin where set.
-fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> Result<(), Refused> {
-    let asked = request.old_node_id;
-    let short =
-        |id: &str| id.parse::<crate::ids::NodeId>().map_or_else(|_| Quoted(id).to_string(), |id| id.short());
-    let is_asked = |id: &str| id.eq_ignore_ascii_case(&asked.to_string());
-    let refuse = |fact: std::fmt::Arguments<'_>| {
-        Err(edit.about().refuse(
-            Rule::V5,
-            format_args!(
-                "{}: {} cannot be replaced as identity {} because {fact}",
-                edit.key,
-                Quoted(&request.pair.to_string()),
-                asked.short()
-            ),
-        ))
-    };
-    match (member.node_id.as_deref(), member.pin.as_deref()) {
-        (Some(id), None) if is_asked(id) => Ok(()),
-        (Some(id), Some(pin)) if is_asked(id) && is_asked(pin) => Ok(()),
-        (None, pin) => refuse(format_args!(
-            "its GarageNode's status.nodeId is empty{}; wait until it is set",
-            pin.map_or_else(String::new, |p| format!(" (its recovery pin is {})", short(p))),
-        )),
-        (Some(id), Some(pin)) if !id.eq_ignore_ascii_case(pin) => refuse(format_args!(
-            "its GarageNode's status.nodeId is {} but its recovery pin is {}; wait until they agree",
-            short(id),
-            short(pin),
-        )),
-        (Some(id), _) => refuse(format_args!(
-            "the current identity is {}. If this is an old request, remove it from the manifest. Only if that identity's disk \
-             was wiped, use \"{}/{}\"",
-            short(id),
-            request.pair,
-            if id.len() == 64 { id } else { "ID" },
-        )),
-    }
 }
 
 /// The warning for a newly requested proof, if any.

@@ -3,13 +3,12 @@
 use std::fmt;
 
 use super::about::{About, Findings, Refused};
-use super::cluster::Edit;
 use super::view::ClusterView;
-use super::{Change, Fact, Lookup, Rule, StoredSite};
+use super::{Change, Fact, Lookup, Rule, StoredSite, operations};
 use crate::convert::Version;
 use crate::factor::{FactorChange, FactorPhase, FactorRequest, fit};
-use crate::ids::MemberName;
-use crate::names::annotation::cluster::{RAISE_FACTOR, REPLACE_IDENTITY};
+use crate::names::annotation::cluster::RAISE_FACTOR;
+use crate::operation::{Kind, Start};
 use crate::requests::RequestKind;
 use crate::units::count;
 use crate::v1beta2::GarageCluster;
@@ -156,13 +155,9 @@ fn begin(request: FactorRequest, old: &ClusterView<'_>, new: &ClusterView<'_>, l
     if lookup.unmanaged || !new.storage || new.connect_to {
         return Err(cannot("this operator does not run members for this GarageCluster"));
     }
-    let asked = [RequestKind::Hold, RequestKind::Replace]
-        .into_iter()
-        .find(|kind| kind.in_effect(&|kind| new.annotations.request(kind), &old.spent).is_some());
-    if let Some(kind) = asked {
-        return Err(cannot(&format!("{} is set; finish that first", kind.key())));
-    }
-    fit::check_no_rebuild(super::rebuild::state(old, new)).map_err(|why| cannot(&why))?;
+    Start::of(Kind::Factor)
+        .may_be_requested(&operations::open(old, new, RAISE_FACTOR))
+        .map_err(|why| cannot(&why))?;
     let mut warnings = vec![format!("{RAISE_FACTOR}: {}", fit::UNSUPPORTED)];
     match &lookup.site {
         Fact::Unknown(why) => return Err(REQUEST.undecided(Rule::V34, why)),
@@ -223,16 +218,4 @@ fn of_site(
         ));
     }
     Ok(warnings)
-}
-
-/// For a hold or a replacement that is being requested.
-pub(super) fn none_under_way(
-    old: &ClusterView<'_>,
-    edit: Edit<'_>,
-    member: &MemberName,
-) -> Result<(), Refused> {
-    match open(old).and_then(|change| change.bars(&member.to_string(), edit.key == REPLACE_IDENTITY)) {
-        Some(why) => refuse(edit.about(), format_args!("{} cannot be set while {why}", edit.key)),
-        None => Ok(()),
-    }
 }

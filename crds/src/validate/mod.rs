@@ -15,12 +15,16 @@ mod claim_members;
 mod cluster;
 mod destructive;
 mod disks;
+mod edit;
 mod factor;
 mod flux;
 mod image;
+mod members;
 mod node;
+mod operations;
 mod rebuild;
 mod removal;
+mod replace_disk;
 mod resources;
 mod schedule;
 mod sent;
@@ -103,13 +107,15 @@ pub enum Rule {
     V34,
     /// A rolling rebuild.
     V35,
+    /// A disk replacement.
+    V36,
     /// Settings that destroy data.
     V45,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -134,6 +140,7 @@ impl Rule {
         Self::V33,
         Self::V34,
         Self::V35,
+        Self::V36,
         Self::V45,
     ];
 
@@ -164,6 +171,7 @@ impl Rule {
             Self::V33 => "V33",
             Self::V34 => "V34",
             Self::V35 => "V35",
+            Self::V36 => "V36",
             Self::V45 => "V45",
         }
     }
@@ -195,6 +203,7 @@ impl Rule {
             Self::V33 => "proofs need one valid interval or schedule",
             Self::V34 => "the replication factor is raised alone, on a site that can take it",
             Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
+            Self::V36 => "a disk replacement runs to its end as it was requested",
             Self::V45 => "no setting may make Garage destroy data",
         }
     }

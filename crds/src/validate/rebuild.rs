@@ -4,10 +4,11 @@ use std::fmt;
 
 use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
-use super::{Change, Fact, Lookup, Rule, StoredSite, volumes};
+use super::{Change, Fact, Lookup, Rule, StoredSite, operations, volumes};
 use crate::claims::Volumes;
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::REBUILD;
+use crate::operation::{Kind, Start};
 use crate::rebuild::check::{self, Target};
 use crate::rebuild::{self, State};
 use crate::requests::RequestKind;
@@ -128,12 +129,15 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
     let mut checked =
         check::possible(cluster, affected, Target { engine: &new.engine, group: group.as_ref() });
     if set.is_some() && !state.has_turn {
-        checked = checked.and_then(|()| check::idle(cluster, nodes));
+        let open = operations::open(old, new, REBUILD);
+        checked = checked
+            .and_then(|()| Start::of(Kind::Rebuild).may_be_requested(&open))
+            .and_then(|()| check::idle(cluster, nodes));
     }
     checked.map_err(|why| refuse(format_args!("{why}")))?;
     let warning = format!(
-        "{REBUILD}: no member is changed until `kubectl holdfast rebuild -n {} {}` runs, and rollouts wait until the rebuild is complete or \
-         paused",
+        "{REBUILD}: the operator now stops and refills one member at a time, and rollouts wait until that is complete or paused. Follow \
+         it with `kubectl holdfast rebuild -n {} {}`",
         new.namespace, new.name
     );
     Ok(set.map(|_| REQUEST.warn(warning)).into_iter().collect())

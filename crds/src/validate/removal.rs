@@ -3,16 +3,14 @@
 use std::fmt;
 
 use super::about::{About, Refused};
-use super::cluster::Edit;
 use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Refusal, Rule};
 use crate::ids::{NodeId, Quoted};
-use crate::names::annotation::cluster::OUT_OF_SERVICE;
 use crate::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
 use crate::node::GarageNode;
+use crate::operation::{Kind, Start, Stored};
 use crate::removal::{self, fit};
 use crate::requests::RemovalRequestKind;
-use crate::status::ServicePhase;
 use crate::v1beta2::GarageCluster;
 
 /// A GarageCluster as the API server has it, with its GarageNodes.
@@ -118,20 +116,6 @@ pub(super) fn of_cluster(
     result.map_err(|refusal| Refused { about: About::Field(&["spec", "storage", "replicas"]), refusal })
 }
 
-/// V31 for a hold or a replacement that is being requested.
-pub(super) fn none_under_way(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
-    cluster.removing.as_deref().map_or(Ok(()), |member| {
-        Err(edit.about().refuse(
-            Rule::V31,
-            format_args!(
-                "{} cannot be set while {} is being removed; wait until MemberRemoved is True, or withdraw the removal",
-                edit.key,
-                Quoted(member)
-            ),
-        ))
-    })
-}
-
 /// `is_withdrawal`: the update takes back a request to raise the factor, and with it the members that were added for it.
 fn of_replicas(replicas: usize, is_withdrawal: bool, lookup: &Lookup) -> Result<(), Refusal> {
     let Some(site) = managed(lookup)? else { return Ok(()) };
@@ -207,37 +191,9 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
         ));
     }
     let others = || site.nodes.iter().filter(|other| other.metadata.name != node.metadata.name);
-    let requested = removal::requests(cluster, others().filter(|other| other.node_id().is_some()))
-        .first()
-        .map(|other| name(other));
-    if let Some(other) = cluster.removal_under_way().map(|it| it.member.clone()).or(requested) {
-        let why = format!(
-            "the removal of {} has not ended; wait until MemberRemoved is True, or withdraw it",
-            Quoted(&other)
-        );
-        return Err(refuse(Rule::V31, &why));
-    }
-    if let Some(change) = cluster.factor_change().filter(|change| change.phase.is_open()) {
-        return Err(refuse(Rule::V31, &format!("{}; wait until that has ended", change.describe())));
-    }
-    if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
-        // A held member that is dead never returns, so its removal ends the hold.
-        let is_released = service.is_hold()
-            && service.phase == ServicePhase::Restoring
-            && cluster.annotation(OUT_OF_SERVICE).is_none();
-        if !(is_released && service.member() == member && removal::acknowledged(node).is_some()) {
-            let what = if service.is_hold() { "hold" } else { "replacement" };
-            return Err(refuse(
-                Rule::V31,
-                &format!("the {what} of {} has not ended; finish it first", Quoted(&service.member())),
-            ));
-        }
-    }
-    if cluster.rebuild_under_way() {
-        let why =
-            "a rolling rebuild is under way; finish it, or pause it with `kubectl holdfast rebuild --pause`";
-        return Err(refuse(Rule::V31, why));
-    }
+    let open = Stored::new(cluster, others().filter(|other| other.node_id().is_some())).activities();
+    let start = Start::of_member(Kind::Removal, &member, removal::acknowledged(node).is_some());
+    start.may_be_requested(&open).map_err(|why| refuse(Rule::V31, &why))?;
     let Some(leaving) = holder(cluster, node) else { return Ok(()) };
     let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);

@@ -29,6 +29,7 @@ mod switch;
 use holdfast_crds::ids::{MemberName, MemberRef};
 
 pub use claims::rebuild::awaits_new_templates;
+pub(crate) use claims::rebuild::is_outdated_claim;
 pub use claims::render::empty_claim;
 pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};

@@ -4,6 +4,7 @@ use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REBUILD, REPLACE_IDENTITY};
 use holdfast_crds::rebuild::{self, MemberRebuild};
+use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
 use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -77,19 +78,36 @@ pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
         })
     };
     spent.completed_replacement.take_if(runs_again);
-    spend_rebuild(cluster, &mut spent);
+    spend_tokens(cluster, &mut spent);
     spent
 }
 
-/// U1: records the token of a rebuild that is complete, or that the cluster was created with.
-fn spend_rebuild(cluster: &GarageCluster, spent: &mut SpentRequests) {
+/// O4: records each token whose operation has ended, or that the cluster was created with.
+fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
     const REMEMBERED: usize = 8;
-    let created_with = rebuild::token(cluster.annotation(REBUILD)).filter(|_| is_new(cluster));
-    let token = created_with.or_else(|| cluster.member_rebuild().and_then(MemberRebuild::completed_token));
-    if let Some(token) = token.filter(|token| !spent.is_spent_rebuild(token)) {
-        spent.rebuilds.push(token.to_owned());
-        spent.rebuilds.drain(..spent.rebuilds.len().saturating_sub(REMEMBERED));
-    }
+    let spend = |list: &mut Vec<String>, requested: Option<String>, ended: Option<String>| {
+        if let Some(token) =
+            requested.filter(|_| is_new(cluster)).or(ended).filter(|token| !list.contains(token))
+        {
+            list.push(token);
+            list.drain(..list.len().saturating_sub(REMEMBERED));
+        }
+    };
+    let completed = cluster.member_rebuild().and_then(MemberRebuild::completed_token);
+    spend(
+        &mut spent.rebuilds,
+        rebuild::token(cluster.annotation(REBUILD)).map(str::to_owned),
+        completed.map(str::to_owned),
+    );
+    let request = cluster.disk_request().and_then(Result::ok);
+    // A request that stays after its cancellation must not begin again.
+    let has_ended = |it: &Record| {
+        it.step == Step::Done
+            || it.step == Step::Cancelled && request.as_ref().is_some_and(|request| it.answers(request))
+    };
+    let ended =
+        cluster.disk_replacement().filter(|it| !it.is_rebuild && has_ended(it)).and_then(|it| it.request);
+    spend(&mut spent.disk_replacements, request.as_ref().map(DiskRequest::key), ended);
 }
 
 /// The request that a record answered.

@@ -1,13 +1,16 @@
 //! Derives the inputs of a rolling rebuild from an observation.
 
-use holdfast_crds::claims::Volumes;
+use std::collections::BTreeSet;
+
+use holdfast_crds::claims::{Volume, Volumes};
 use holdfast_crds::conditions::FullyReplicatedReason;
-use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK};
+use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_RESUMED};
 use holdfast_crds::node::{GarageNode, PartitionStatus};
+use holdfast_crds::operation::{Kind, Stored};
 use holdfast_crds::rebuild::{self, MemberRebuild, check};
+use holdfast_crds::replace_disk::Step;
 use holdfast_crds::status::{Redundancy, Time};
 use holdfast_crds::v1beta2::GarageCluster;
-use serde::Deserialize;
 
 use super::{Current, Decision, Facts, Member, Proof, Request, step};
 use crate::backend;
@@ -43,6 +46,12 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
         now,
         generation: cluster.metadata.generation.unwrap_or_default(),
         engine: cluster.engine().as_str(),
+        target: target(cluster, &nodes),
+        is_resumed: written.is_some() && rebuild::token(cluster.annotation(REBUILD_RESUMED)) == written,
+        is_interrupted: cluster.has_cancelled_turn()
+            || cluster
+                .disk_replacement()
+                .is_some_and(|it| it.is_rebuild && it.is_paused() && !it.is_over(cluster)),
         is_mixed,
         request: cluster
             .rebuild_token()
@@ -75,33 +84,28 @@ fn member(view: &KubernetesView, node: &GarageNode) -> Option<Member> {
     })
 }
 
-/// The fields of the annotation `replace-disk` that show a turn.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Replacement {
-    site_uid: String,
-    #[serde(default)]
-    is_rebuild: bool,
-    member: String,
-    step: String,
-    step_since: Time,
-    verified_before: Option<Time>,
+/// The same for all members whose spec is alike.
+fn target(cluster: &GarageCluster, nodes: &[&GarageNode]) -> String {
+    let group = cluster.group_volumes();
+    let wanted: Vec<Volumes> =
+        nodes.iter().filter_map(|node| rebuild::wanted_volumes(cluster, node, group.as_ref())).collect();
+    let volumes: BTreeSet<String> =
+        wanted.iter().flat_map(Volumes::all).filter_map(Volume::describe).collect();
+    [cluster.engine().as_str().to_owned()].into_iter().chain(volumes).collect::<Vec<_>>().join(", ")
 }
 
-/// The last proof of a turn also completes while the plugin is not running.
 fn current(cluster: &GarageCluster, redundancy: Option<&Redundancy>) -> Option<Current> {
-    let record: Replacement = serde_json::from_str(cluster.annotation(REPLACE_DISK)?).ok()?;
-    let verified_at = redundancy.and_then(|it| it.verification.as_ref()?.verified_at);
-    let is_over = record.step == "Done" || record.step == "Refill" && verified_at > record.verified_before;
-    let is_proof = matches!(record.step.as_str(), "Verify" | "Hold" | "Refill");
-    let of_proof = redundancy.and_then(|it| it.last_progress_at).filter(|_| is_proof);
-    let of_service = cluster.service().and_then(|service| service.phase_started_at);
-    (record.is_rebuild && !is_over && cluster.metadata.uid.as_ref() == Some(&record.site_uid)).then(|| {
-        Current {
-            member: record.member,
-            is_before_hold: record.step == "Verify",
-            progress_at: Some(record.step_since).max(of_proof).max(of_service),
-        }
+    let record = cluster.disk_replacement().filter(|record| record.is_rebuild && !record.is_over(cluster))?;
+    let mut stored = Stored::new(cluster, []);
+    stored.redundancy = redundancy;
+    let turn = stored
+        .activities()
+        .into_iter()
+        .find(|it| it.parent == Some(Kind::Rebuild) && it.kind == Kind::ReplaceDisk);
+    Some(Current {
+        member: record.member.to_string(),
+        is_before_hold: record.step == Step::Verify,
+        progress_at: turn.and_then(|turn| turn.progress_at),
     })
 }
 

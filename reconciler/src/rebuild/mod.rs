@@ -1,7 +1,7 @@
 //! Follows a rolling rebuild: which members remain, whose turn may begin, and when it is complete. Pure. Its rules are in
 //! `docs/src/rules/rebuild.md`.
 //!
-//! The operator has no rights on PersistentVolumes, so `kubectl holdfast rebuild` takes each member through its turn.
+//! Each turn is a disk replacement, which `replace_disk` begins and carries out.
 
 mod facts;
 #[cfg(test)]
@@ -39,7 +39,7 @@ impl Member {
     }
 }
 
-/// The turn that the plugin has begun and not finished.
+/// The turn that has begun and not ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Current {
     member: String,
@@ -69,11 +69,18 @@ enum Proof {
 
 /// What [`step`] decides from.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is one fact")]
 struct Facts<'a> {
     now: Time,
     generation: i64,
     /// The engine of the spec.
     engine: &'a str,
+    /// What the spec asks of the members.
+    target: String,
+    /// The annotation `rebuild-resumed` names the token.
+    is_resumed: bool,
+    /// A turn was cancelled, or does not continue until an administrator says so.
+    is_interrupted: bool,
     /// The members run with different engines, whatever the request says.
     is_mixed: bool,
     request: Request<'a>,
@@ -126,12 +133,16 @@ fn step(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
 
 /// U6: a request rebuilds the members that differ from the spec, or all of them if none does and it does not turn another one back.
 fn begin(facts: &Facts<'_>, token: &str, previous: Option<&MemberRebuild>) -> MemberRebuild {
-    let turns_back =
-        previous.is_some_and(|it| it.completed_at.is_none() && it.generation != facts.generation);
+    // The record of an earlier release has no target.
+    let has_another_target = |it: &MemberRebuild| {
+        it.target.as_ref().map_or(it.generation != facts.generation, |target| *target != facts.target)
+    };
+    let turns_back = previous.is_some_and(|it| it.completed_at.is_none() && has_another_target(it));
     let takes_all = !turns_back && !facts.members.iter().any(Member::differs);
     let chosen = facts.members.iter().filter(|member| takes_all || member.differs());
     MemberRebuild {
         request_token: Some(token.to_owned()),
+        target: Some(facts.target.clone()),
         old_node_ids: chosen.filter_map(|member| member.id).collect(),
         ..MemberRebuild::default()
     }
@@ -151,6 +162,9 @@ fn remaining<'f>(facts: &'f Facts<'_>, record: &MemberRebuild) -> Vec<&'f Member
 fn observe(facts: &Facts<'_>, record: &mut MemberRebuild) {
     if record.engine != facts.engine {
         (record.engine, record.generation) = (facts.engine.to_owned(), facts.generation);
+    }
+    if record.target.is_some() || facts.is_resumed {
+        record.target = Some(facts.target.clone());
     }
     record.remaining = remaining(facts, record).into_iter().map(|member| member.name.clone()).collect();
     record.current = facts.current.as_ref().map(|current| current.member.clone());
@@ -180,9 +194,14 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
             member.disks == OutdatedDisks::Data || record.old_data_node_ids.contains(&member.id?);
         Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data })
     });
+    let waits = facts.is_interrupted || record.target.is_none();
+    let resume = "`kubectl holdfast rebuild` resumes the rebuild";
     let (reason, what) = match (&facts.current, &facts.possible, &facts.idle, next) {
         (current, Err(why), ..) if current.as_ref().is_none_or(|it| it.is_before_hold) => {
             return Condition::no(Reason::Refused, format!("{done}, but {why}"));
+        }
+        (Some(current), ..) if facts.is_interrupted => {
+            (Reason::Waiting, format!("the turn of {} is paused, and {resume}", current.member))
         }
         (Some(current), ..) => {
             let pause = if facts.is_paused { ", after which the rebuild pauses" } else { "" };
@@ -190,10 +209,13 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
         }
         (None, _, Err(why), _) => (Reason::Blocked, why.clone()),
         (None, _, _, Some(next)) => {
-            let what =
-                format!("{} is next, and `kubectl holdfast rebuild` must run to rebuild it", next.member);
+            let what = format!("{} is next", next.member);
             record.next = Some(next);
-            (Reason::Waiting, what)
+            if waits {
+                (Reason::Waiting, format!("{what}, and {resume}"))
+            } else {
+                (Reason::Rebuilding, what)
+            }
         }
         _ if !is_rebuilt => {
             let what = unknown.map_or_else(
@@ -202,8 +224,8 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
             );
             (Reason::Blocked, what)
         }
-        _ if facts.proof == Proof::None => {
-            (Reason::Waiting, "`kubectl holdfast rebuild` must run to request the last proof".to_owned())
+        _ if facts.proof == Proof::None && waits => {
+            (Reason::Waiting, format!("the last proof is left, and {resume}"))
         }
         _ => (Reason::Rebuilding, "the last proof is running".to_owned()),
     };
@@ -233,6 +255,7 @@ fn without_request(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decis
     let mut record = MemberRebuild {
         engine: previous.map(|record| record.engine.clone()).unwrap_or_default(),
         generation: previous.map_or(0, |record| record.generation),
+        target: previous.and_then(|record| record.target.clone()),
         ..MemberRebuild::default()
     };
     observe(facts, &mut record);
@@ -241,7 +264,7 @@ fn without_request(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decis
         let more = if count > NAMED { " and others" } else { "" };
         let rest = record.current.as_ref().map_or_else(
             || "they keep what they have".to_owned(),
-            |member| format!("the turn of {member} has not ended, and `kubectl holdfast rebuild --resume` says how to end it"),
+            |member| format!("the turn of {member} has not ended; see DiskReplaced"),
         );
         let message = format!(
             "{count} of {} members ({}{more}) do not have the engine, the storage class or the size of the spec, and no rebuild is \

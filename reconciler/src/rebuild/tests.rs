@@ -25,6 +25,9 @@ impl Site {
             now: at(0),
             generation: 2,
             engine: "sqlite",
+            target: "sqlite".to_owned(),
+            is_resumed: false,
+            is_interrupted: false,
             is_mixed: true,
             request: Request::Open("one"),
             is_paused: false,
@@ -266,4 +269,22 @@ fn the_record_of_a_reverted_request_lasts_until_the_garage_nodes_have_followed()
     assert_eq!(site.remaining(), "m1");
     site.facts.members[1].is_behind = false;
     assert_eq!((site.reconcile(), site.record), (None, None));
+}
+
+#[test]
+fn a_compaction_after_an_unfinished_one_takes_every_member_although_the_spec_was_edited() {
+    let mut site = Site::as_specified();
+    site.reconcile();
+    (site.facts.generation, site.facts.request) = (3, Request::Open("two"));
+    assert_eq!(site.remaining(), "m0 m1 m2");
+}
+
+#[test]
+fn the_rebuild_of_an_earlier_release_waits_until_it_is_resumed() {
+    let mut site = Site::new();
+    assert_eq!(site.reason(), Reason::Rebuilding);
+    site.record.as_mut().unwrap().target = None;
+    assert_eq!((site.reason(), site.reason()), (Reason::Waiting, Reason::Waiting));
+    site.facts.is_resumed = true;
+    assert_eq!(site.reason(), Reason::Rebuilding);
 }

@@ -58,8 +58,9 @@ impl Cluster {
         }
     }
 
-    /// Adds each site's buckets. If those of all namespaces cannot be listed, it tries the site's own, and says what is missing.
-    pub async fn add_buckets(&self, sites: &mut [Site]) {
+    /// Each site's buckets. If those of all namespaces cannot be listed, it tries the site's own, and says what is missing.
+    pub async fn buckets_of(&self, sites: &[Site]) -> Vec<Buckets> {
+        let mut each = Vec::new();
         let mut everywhere = self.buckets(None).await;
         for site in sites {
             let name = Name::of(&site.cluster);
@@ -76,7 +77,8 @@ impl Cluster {
                     Err(failure) => (None, Some(format!("buckets cannot be listed: {}", failure.what))),
                 },
             };
-            site.buckets = Some(Buckets::new(items.unwrap_or_default(), LISTED, error));
+            each.push(Buckets::new(items.unwrap_or_default(), LISTED, error));
         }
+        each
     }
 }

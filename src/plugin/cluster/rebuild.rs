@@ -2,9 +2,7 @@
 
 use holdfast_crds::names::HAND_FIELD_MANAGER;
 use holdfast_crds::v1beta2::GarageCluster;
-use k8s_openapi::api::storage::v1::StorageClass;
-use kube::Api;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 
 use super::Cluster;
@@ -25,13 +23,5 @@ impl Cluster {
             }
         };
         self.call("garageclusters", name, written).await
-    }
-
-    /// All storage classes.
-    pub async fn storage_classes(&self) -> Result<Vec<StorageClass>, Failure> {
-        Ok(self
-            .call("storageclasses", "", Api::all(self.client.clone()).list(&ListParams::default()))
-            .await?
-            .items)
     }
 }

@@ -16,7 +16,8 @@ use crate::cluster::{Cluster, Site};
 use crate::operands::OfSite;
 use crate::request::{self, Change, Plan};
 use crate::verdict::{Verdict, condition, not_yet, words};
-use crate::{Failure, code, wait, writers};
+use crate::{Failure, wait, writers};
+use holdfast_reconciler::client::Error;
 
 /// The arguments of `restart`.
 #[derive(Debug, Args)]
@@ -55,10 +56,9 @@ fn record(site: &Site) -> Option<&MemberRollout> {
 }
 
 /// Where the operator would restart no member, nothing is requested: the request would take effect at some later change of the spec.
-fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Failure> {
+fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
     let (name, arguments) = (site.name(), site.arguments());
-    let refuse =
-        |why: String| Err(Failure::with(code::ACT, format!("no restart of {name} was requested: {why}")));
+    let refuse = |why: String| Err(Error::refused(format!("no restart of {name} was requested: {why}")));
     let Some(record) = record(site) else {
         return refuse(format!(
             "this operator does not run its members, or has not reconciled it yet; check `kubectl holdfast status{arguments}`"
@@ -85,14 +85,11 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Failure> {
     let earlier = site.cluster.annotation(RESTART_AT).and_then(|value| RestartRequest::parse(value).ok()?);
     let is_open = |earlier: &RestartRequest| record.since.is_some() || record.restart_at < Some(earlier.0);
     if let Some(earlier) = earlier.filter(|earlier| !again && earlier.0 <= at && is_open(earlier)) {
-        return Err(Failure::with(
-            code::NOTHING,
-            format!(
-                "{name} has a request for a restart at {}, and a rollout is pending or in progress: wait for it with \
+        return Err(Error::nothing(format!(
+            "{name} has a request for a restart at {}, and a rollout is pending or in progress: wait for it with \
                  `kubectl holdfast wait{arguments} --for restart`, or add --again to restart every member once more",
-                earlier.0
-            ),
-        ));
+            earlier.0
+        )));
     }
     let mut plan = request::plan(
         site,
@@ -155,6 +152,7 @@ mod tests {
 
     use super::*;
     use crate::report::tests::{cluster, member};
+    use holdfast_terminal::code;
 
     const BEFORE: &str = "2026-01-01T00:00:00Z";
     const NOW: &str = "2026-01-02T00:00:00Z";
@@ -169,7 +167,7 @@ mod tests {
     }
 
     fn planned(site: &Site, again: bool) -> Result<Plan, Failure> {
-        plan(site, Time::new(NOW.parse().unwrap()), again)
+        Ok(plan(site, Time::new(NOW.parse().unwrap()), again)?)
     }
 
     #[test]

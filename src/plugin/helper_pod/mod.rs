@@ -1,8 +1,5 @@
 //! Runs a Pod that changes files on the disks of a held member, and removes it.
 
-pub mod script;
-pub mod spec;
-pub mod state;
 #[cfg(test)]
 pub mod tests;
 
@@ -13,25 +10,17 @@ use kube::{Resource, ResourceExt as _};
 use tokio::time::Instant;
 
 use self::spec::CONTAINER;
-pub use self::spec::{Helper, assign};
-pub use self::state::State;
 use crate::cluster::{Cluster, Namespaced};
 use crate::{Failure, code};
+pub use holdfast_reconciler::replace_disk::helper_pod::*;
 
-/// Covers scheduling, attaching the volume and the image pull.
-pub const DEADLINE_SECONDS: u32 = 300;
-/// The same as a duration.
+/// [`DEADLINE_SECONDS`] as a duration.
 pub const DEADLINE: Duration = Duration::from_secs(DEADLINE_SECONDS as u64);
 /// For how long a pull may fail. The kubelet tries it three times by then.
 const PULL: Duration = Duration::from_secs(45);
 pub const POLL: Duration = Duration::from_secs(1);
 /// How long the deletion of an object is awaited.
 const DELETION: Duration = Duration::from_secs(120);
-
-/// The name of the Pod. It is fixed, so that a command finds the Pod of an interrupted one.
-pub fn name(member: &str) -> String {
-    format!("{member}-metadata-edit")
-}
 
 /// Returns the container's termination message, or why it did not succeed. `limit` applies once it runs.
 pub async fn run(api: &Cluster, pod: &Pod, limit: Duration) -> Result<Result<String, String>, Failure> {

@@ -8,8 +8,8 @@ use holdfast_crds::names::annotation::cluster::{
     STATIC_CREDENTIALS_REVISION, STATIC_CREDENTIALS_SECRET, STATIC_CREDENTIALS_SOURCES,
 };
 use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, label, previous};
+use holdfast_crds::operation::Stored;
 use holdfast_crds::requests::RequestKind;
-use holdfast_crds::status::NodeLocalService;
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -77,21 +77,12 @@ fn check(inventory: &Inventory, found: &mut Findings) {
             ));
             continue;
         };
-        let status = typed.status.clone().unwrap_or_default();
-        let spent = status.spent_requests.unwrap_or_default();
-        let is_requested =
-            |kind: RequestKind| kind.in_effect(&|kind| annotation(cluster, kind.key()), &spent).is_some();
-        let is_serviced = typed.service().is_some_and(NodeLocalService::is_under_way)
-            || is_requested(RequestKind::Hold)
-            || is_requested(RequestKind::Replace);
-        let operations = [
-            (is_serviced, "a hold or a replacement"),
-            (typed.removal_under_way().is_some(), "the removal of a member"),
-            (status.member_rollout.is_some_and(|it| it.since.is_some() || it.member.is_some()), "a rollout"),
-        ];
-        for (_, what) in operations.into_iter().filter(|(is_open, _)| *is_open) {
+        for it in
+            Stored::new(&typed, []).activities().iter().filter(|it| it.parent.is_none() && !it.is_proof())
+        {
             found.blockers.push(format!(
-                "{title}: {what} is not finished, and garage-operator cannot continue it; let garage-holdfast finish it"
+                "{title}: {}, and garage-operator cannot continue that; let garage-holdfast finish it, or run `kubectl holdfast cancel`",
+                it.what
             ));
         }
         if typed.spec.storage.is_some() {

@@ -1,7 +1,6 @@
-//! `rebuild`: a rolling rebuild of the members. It makes the request, and takes each member through `replace-disk`.
+//! `rebuild`: a rolling rebuild of the members. It makes the request, and follows the operator as it takes the turns.
 //!
-//! [`request`] plans the request and [`next`] decides each action; both are pure. [`run`] reads the cluster and acts. The operator says
-//! whose turn it is, so the command keeps no state of its own.
+//! [`request`] plans the request and [`next`] decides what is shown; both are pure. [`run`] reads the cluster.
 
 pub mod next;
 mod request;
@@ -52,7 +51,7 @@ pub struct Arguments {
     /// Show the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Maximum time to run, such as 30m or 12h. The rebuild can be resumed afterwards [default: no limit]
+    /// Maximum time to run, such as 30m or 12h. The rebuild continues afterwards [default: no limit]
     #[arg(long, value_parser = holdfast_terminal::duration)]
     timeout: Option<Duration>,
     /// Keep waiting when an administrator must act, instead of exiting with code 3 after two minutes

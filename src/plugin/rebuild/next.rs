@@ -1,13 +1,13 @@
-//! The next action between the turns of a rebuild, and the verdict of `wait --for rebuild`. Pure functions.
+//! What a command that follows a rebuild does next, and the verdict of `wait --for rebuild`. Pure functions.
 
 use holdfast_crds::conditions::{ConditionType, RebuildReason as Reason};
-use holdfast_crds::rebuild::Turn;
+use holdfast_crds::replace_disk::Record;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::cli::Goal;
 use crate::cluster::Site;
-use crate::replace_disk::turn::{self, Begun};
+use crate::replace_disk::intent;
 use crate::verdict::{self, Verdict, condition, not_yet, words};
 use crate::{Failure, code};
 
@@ -16,12 +16,10 @@ const UNSEEN: &str = "the operator has not seen the request yet";
 /// What happens next.
 #[derive(Debug, PartialEq)]
 pub enum Next {
-    /// Take the remaining steps of this turn.
-    Finish(Box<Begun>),
-    /// Begin this turn.
-    Begin(Turn),
-    /// Request the last proof.
-    Prove,
+    /// Follow this turn.
+    Follow(Box<Record>),
+    /// Follow the checks before the next turn.
+    Prepare,
     /// The operator is working.
     Wait(String),
     /// Something is wrong. The command ends if that lasts.
@@ -43,19 +41,10 @@ fn current(cluster: &GarageCluster) -> Option<&Condition> {
 pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
     let (cluster, arguments) = (&site.cluster, site.arguments());
     // U7: neither a pause nor a withdrawal leaves a member out of service.
-    if let Some(begun) = turn::begun(site)? {
-        let Some(cancel) = begun.cancel_before_hold(site) else { return Ok(Next::Finish(Box::new(begun))) };
-        if cluster.rebuild_token().is_none() {
-            let what = format!(
-                "the request for this rebuild was withdrawn before {} was stopped; end its turn with `{cancel}`",
-                begun.member()
-            );
-            return Err(Failure::with(code::ACT, what));
-        }
-        return Ok(match current(cluster).filter(|it| it.reason == Reason::Refused.as_str()) {
-            Some(refused) => Next::Attention(format!("{}; or end the turn with `{cancel}`", words(refused))),
-            None => Next::Finish(Box::new(begun)),
-        });
+    if let Some(turn) =
+        intent::stored(site)?.filter(|it| it.is_rebuild && (!it.is_over(cluster) || it.halted.is_some()))
+    {
+        return Ok(Next::Follow(Box::new(turn)));
     }
     if let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) {
         return Ok(Next::Wait(stale.message.clone()));
@@ -80,26 +69,34 @@ pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
         );
         return Err(Failure::expected(code::ACT, what));
     }
+    if cluster.has_cancelled_turn() {
+        let what = format!(
+            "{}: a turn was cancelled, so no other begins. To continue, run `kubectl holdfast rebuild{arguments}`",
+            site.name()
+        );
+        return Err(Failure::expected(code::ACT, what));
+    }
     let Some((record, reported)) = record.zip(current(cluster)) else {
         return Ok(Next::Attention(UNSEEN.to_owned()));
     };
     let is = |reason: Reason| reported.reason == reason.as_str();
-    if let Some(turn) = &record.next {
-        let is_due = site.members().any(|node| node.node_id() == Some(turn.node_id));
-        return Ok(if is_due {
-            Next::Begin(turn.clone())
-        } else {
-            Next::Wait("the operator is choosing the next member".to_owned())
-        });
+    if record.next.is_some() && !is(Reason::Waiting) {
+        return Ok(Next::Prepare);
     }
-    if is(Reason::Refused) || is(Reason::Blocked) || is(Reason::Stalled) && !record.remaining.is_empty() {
+    if is(Reason::Waiting)
+        || is(Reason::Refused)
+        || is(Reason::Blocked)
+        || is(Reason::Stalled) && !record.remaining.is_empty()
+    {
         return Ok(Next::Attention(words(reported)));
     }
     Ok(match verdict::evaluate(site, Goal::Redundancy) {
         _ if !record.remaining.is_empty() => {
             Next::Wait("the operator is choosing the next member".to_owned())
         }
-        Verdict::Nothing(_) => Next::Prove,
+        Verdict::Nothing(_) => {
+            Next::Wait("every member is rebuilt, and the last proof is about to start".to_owned())
+        }
         Verdict::Act(why) | Verdict::Expected(why) => Next::Attention(why),
         Verdict::Reached(_) if is(Reason::Stalled) => Next::Attention(words(reported)),
         Verdict::Waiting(what) | Verdict::Reached(what) => Next::Wait(what),

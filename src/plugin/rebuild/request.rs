@@ -2,17 +2,19 @@
 
 use holdfast_crds::claims::group_size;
 use holdfast_crds::manifest::to_yaml;
-use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_PAUSED};
+use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_PAUSED, REBUILD_RESUMED, REPLACE_DISK};
 use holdfast_crds::rebuild::check::{self, Target};
+use holdfast_crds::replace_disk::Step;
 use holdfast_crds::units::Quantity;
 use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_reconciler::client;
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::Arguments;
 use crate::cluster::Site;
-use crate::replace_disk::turn;
-use crate::request::{self, Change, Plan};
+use crate::replace_disk::intent as turn;
+use crate::request::{self, Also, Change, Plan};
 use crate::{Failure, code, writers};
 
 /// What an invocation does before the first turn.
@@ -79,7 +81,7 @@ pub fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Inte
     let (spec, target) = edit(cluster, arguments)?;
     let state = cluster.rebuild();
     let completed = cluster.member_rebuild().and_then(|record| record.completed_token());
-    let has_turn = turn::begun(site)?.is_some();
+    let has_turn = turn::stored(site)?.is_some_and(|it| it.is_rebuild && !it.is_over(cluster));
     let is_over = !state.is_requested && completed.is_some() && !arguments.again;
     let is_left = !state.is_requested && completed.is_none() && has_turn;
     if spec.is_null() && (state.is_requested || is_over || is_left) {
@@ -92,7 +94,19 @@ pub fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Inte
             );
             return Err(Failure::with(code::ACT, what));
         }
-        let patch = resumes.then(|| json!({"metadata": {"annotations": {REBUILD_PAUSED: null}}}));
+        let token = cluster.rebuild_token();
+        let is_earlier = cluster
+            .member_rebuild()
+            .is_some_and(|it| it.target.is_none() && it.request_token.as_deref() == token);
+        let changes = [
+            resumes.then_some((REBUILD_PAUSED, None)),
+            token.filter(|_| is_earlier).map(|token| (REBUILD_RESUMED, Some(token.to_owned()))),
+            resumed_turn(site, token.unwrap_or_default())?,
+            turn::image(site, arguments.image.as_ref(), false).filter(|_| !is_over),
+        ];
+        let changes: Map<_, _> =
+            changes.into_iter().flatten().map(|(key, value)| (key.to_owned(), json!(value))).collect();
+        let patch = (!changes.is_empty()).then(|| json!({"metadata": {"annotations": changes}}));
         return Ok(Intent {
             patch,
             target,
@@ -120,7 +134,7 @@ pub fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Inte
     if let Some(manager) = of_spec.or_else(|| writers::applied_by(cluster, REBUILD)) {
         let what = format!(
             "Nothing was changed, because {manager:?} applies this GarageCluster from a manifest and would undo the change. Merge these \
-             lines into that manifest:\n\n{}\nWhen it is applied, run `kubectl holdfast rebuild{}`.",
+             lines into that manifest:\n\n{}\nWhen it is applied, run `kubectl holdfast rebuild{}` to follow the rebuild.",
             to_yaml(&patch),
             site.arguments()
         );
@@ -129,13 +143,28 @@ pub fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Inte
     if cluster.annotation(REBUILD_PAUSED).is_some() {
         patch["metadata"]["annotations"][REBUILD_PAUSED] = Value::Null;
     }
+    for (key, value) in
+        resumed_turn(site, &token)?.into_iter().chain(turn::image(site, arguments.image.as_ref(), !has_turn))
+    {
+        patch["metadata"]["annotations"][key] = json!(value);
+    }
     Ok(Intent { patch: Some(patch), target, token: Some(token), is_new: true })
 }
 
+/// The change with which the operator continues after a turn that is paused or was cancelled.
+fn resumed_turn(site: &Site, token: &str) -> Result<Option<Also>, Failure> {
+    let Some(record) = turn::stored(site)?.filter(|record| record.is_rebuild) else { return Ok(None) };
+    if record.step == Step::Cancelled {
+        return Ok(Some((REPLACE_DISK, None)));
+    }
+    Ok((record.is_paused() && !record.is_over(&site.cluster))
+        .then(|| (REPLACE_DISK, Some(turn::continued(&record, token).text()))))
+}
+
 /// `--pause`.
-pub fn pause(site: &Site) -> Result<Plan, Failure> {
+pub fn pause(site: &Site) -> Result<Plan, client::Error> {
     if site.cluster.rebuild_token().is_none() {
-        return Err(Failure::with(code::NOTHING, format!("{} has no rebuild to pause", site.name())));
+        return Err(client::Error::nothing(format!("{} has no rebuild to pause", site.name())));
     }
     let (means, then) = (
         "the rebuild pauses before the next member; a member whose turn has begun is finished first"

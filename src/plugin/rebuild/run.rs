@@ -1,22 +1,24 @@
-//! Makes the request, and performs what [`next`] decides until the rebuild ends.
+//! Makes the request, and follows the rebuild until it ends.
 
-use holdfast_crds::rebuild::{Turn, wanted_volumes};
+use holdfast_crds::claims::Volume;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::rebuild::wanted_volumes;
+use holdfast_crds::replace_disk::{METADATA, Record, Selection, Step, Swap};
 use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_reconciler::replace_disk::backend::claims::supply::Supply;
+use holdfast_reconciler::replace_disk::backend::claims::{Member, kept};
+use holdfast_reconciler::replace_disk::backend::permissions;
+use holdfast_reconciler::replace_disk::next::Consent;
 use jiff::Timestamp;
-use tokio::time::{Instant, sleep};
 
 use super::next::{Next, next};
 use super::request::{self, Intent};
 use super::{Arguments, text};
-use crate::backend::claims::supply::Supply;
-use crate::backend::claims::{Selection, kept};
-use crate::backend::swap::Swap;
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
-use crate::replace_disk::{PATIENCE, POLL, expiry, now, turn};
+use crate::replace_disk::{Flow, Follower, Input, expiry, now};
 use crate::request::Mode;
-use crate::screen::Screen;
-use crate::{Failure, backend, code, helper_pod, print};
+use crate::{Failure, backend, code, print};
 
 /// How often the request is tried on a site that keeps changing.
 const ATTEMPTS: u32 = 5;
@@ -34,28 +36,45 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         Box::pin(check_access(api, &site, &intent.target)).await?;
         print(&text::plan(&site, &intent))?;
         if !arguments.yes && !arguments.dry_run {
-            crate::request::ask("\nYou can interrupt the command with Ctrl-C, and resume it later.")?;
+            crate::request::ask("\nThe operator takes the turns, also after this command has ended.")?;
         }
+    }
+    if has_work && !arguments.dry_run {
+        Box::pin(retain(api, &site, &intent)).await?;
     }
     let token = intent.token.clone();
     Box::pin(commit(api, &cluster, arguments, &intent, asked_at)).await?;
     if arguments.dry_run {
         return print("Dry run: nothing was changed.\n");
     }
-    let options = turn::Options {
-        image: arguments.image.clone(),
-        keep_waiting: arguments.keep_waiting,
-        has_timeout: arguments.timeout.is_some(),
-        lease: arguments.operator.lease.clone(),
+    let follower = Follower::new(
+        api,
+        &site,
+        Consent::default(),
+        Input::new(),
+        arguments.keep_waiting,
+        arguments.timeout.is_some(),
+    );
+    let mut run = Run {
+        api,
+        cluster,
+        token,
+        checker: Checker::new(api, arguments.operator.lease.clone()),
+        follower,
+        turn: None,
     };
-    let checker = Checker::new(api, options.lease.clone());
-    let mut run = Run { api, cluster, token, options, checker, said: String::new(), tried: None };
-    let resume = format!("To resume, run `kubectl holdfast rebuild{}`", site.arguments());
+    let command = format!("kubectl holdfast rebuild{}", site.arguments());
+    let goes_on = format!(
+        "The operator continues the rebuild. To follow it, run `{command}`; to pause it, add --pause; to cancel it, run `kubectl holdfast cancel{}`",
+        site.arguments()
+    );
     let end = tokio::select! {
-        end = Box::pin(run.finish()) => end,
-        () = expiry(arguments.timeout) => Err(Failure::with(code::TIMEOUT, format!("timed out. {resume}"))),
-        Ok(()) = tokio::signal::ctrl_c() => Err(Failure::expected(code::INTERRUPTED, format!("Interrupted. {resume}"))),
-    }?;
+        end = Box::pin(run.finish(&command)) => end,
+        () = expiry(arguments.timeout) => Err(Failure::with(code::TIMEOUT, format!("timed out. {goes_on}"))),
+        Ok(()) = tokio::signal::ctrl_c() => Err(Failure::expected(code::INTERRUPTED, format!("Interrupted. {goes_on}"))),
+    };
+    run.follower.view.clear();
+    let end = end?;
     let is_earlier =
         site.cluster.member_rebuild().is_some_and(|it| it.completed_token() == run.token.as_deref());
     print(&end)?;
@@ -66,17 +85,11 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn supply(api: &Cluster) -> Result<Supply, Failure> {
-    Ok(Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? })
-}
-
 /// Refuses a user who would lack a permission when a member is stopped, and a class that does not exist.
 async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Result<(), Failure> {
-    let members: Vec<_> = site.members().filter_map(holdfast_crds::node::GarageNode::member).collect();
-    let swap =
-        |member| Swap { member, new: &Selection::All, to_node: None, on_system_disk: &[], in_place: None };
+    let members = site.members().filter_map(GarageNode::member);
     let needed: std::collections::BTreeSet<_> =
-        members.iter().flat_map(|member| swap(member).permissions()).collect();
+        members.flat_map(|member| permissions(&Swap::new(&member, &Selection::All))).collect();
     for permission @ (verb, resource, _) in needed {
         if !api.may(permission).await? {
             return Err(Failure::error(format!(
@@ -87,11 +100,42 @@ async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Res
     if !backend::may_keep_volumes(site) {
         return Ok(());
     }
-    let (supply, group) = (supply(api).await?, target.group_volumes());
+    let supply = Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? };
+    let group = target.group_volumes();
     let mut wanted = site.members().filter_map(|node| wanted_volumes(target, node, group.as_ref()));
     wanted
         .try_for_each(|volumes| supply.knows_classes(&volumes))
         .map_err(|why| Failure::with(code::ACT, format!("nothing was changed, because {why}")))
+}
+
+/// H51: retains the volumes that the turns will replace. The operator may not be permitted to, and the command may not be running then.
+async fn retain(api: &Cluster, site: &Site, intent: &Intent) -> Result<(), Failure> {
+    let (group, record) =
+        (intent.target.group_volumes(), site.cluster.member_rebuild().filter(|_| !intent.is_new));
+    for node in site.members() {
+        let Some((name, wanted)) = node.member().zip(wanted_volumes(&intent.target, node, group.as_ref()))
+        else {
+            continue;
+        };
+        let has_new_volumes = site
+            .cluster
+            .disk_replacement()
+            .is_some_and(|it| it.member == name && it.step > Step::SetAside && !it.is_over(&site.cluster));
+        if has_new_volumes || record.is_some_and(|it| !it.remaining.contains(&name.to_string())) {
+            continue;
+        }
+        let member = Box::pin(Member::read(api, site, &name)).await?;
+        let is_outdated = |volume: &Volume| member.is_outdated(volume);
+        let new = if wanted.data.iter().any(is_outdated) {
+            Selection::All
+        } else {
+            Selection::One(METADATA.to_owned())
+        };
+        for action in member.retain(&new) {
+            Box::pin(action.perform(api)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Stores the request. The site may have changed while the user answered, so only the request that was shown is stored.
@@ -123,114 +167,83 @@ struct Run<'a> {
     api: &'a Cluster,
     cluster: String,
     token: Option<String>,
-    options: turn::Options,
     checker: Checker<'a>,
-    /// The last message that was printed.
-    said: String,
-    /// The member for whose turn everything has been tried.
-    tried: Option<String>,
+    follower: Follower<'a>,
+    /// The turn that was last seen.
+    turn: Option<Record>,
 }
 
 impl Run<'_> {
     /// Returns the text of the result.
-    async fn finish(&mut self) -> Result<String, Failure> {
-        let mut trouble_since = None;
+    async fn finish(&mut self, command: &str) -> Result<String, Failure> {
         loop {
-            match Box::pin(self.round()).await {
-                Ok(Some(end)) => return end,
-                Ok(None) => trouble_since = None,
-                Err(failure) => {
-                    let has_lasted = trouble_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
-                    if has_lasted
-                        && !self.options.keep_waiting
-                        && !(failure.unavailable && self.options.has_timeout)
-                    {
-                        let (what, namespace) = (failure.what.trim_end_matches('.'), self.api.namespace());
-                        let what = format!(
-                            "{what}. To resume, run `kubectl holdfast rebuild -n {namespace} {}`",
-                            self.cluster
-                        );
-                        return Err(Failure { what, ..failure });
-                    }
-                    self.wait(&failure.what).await;
+            let round = Box::pin(self.round()).await;
+            let is_final = matches!(round, Ok(Flow::End(_))) && self.turn.is_none();
+            match self.follower.conclude(round).await {
+                Some(Err(failure)) if !is_final => {
+                    let what = format!(
+                        "{}. The rebuild stays open. To resume, run `{command}`",
+                        failure.what.trim_end_matches('.')
+                    );
+                    return Err(Failure { what, ..failure });
                 }
+                Some(end) => return end,
+                None => {}
             }
         }
     }
 
-    fn say(&mut self, message: &str) {
-        if self.said != message {
-            Screen::new().say(Some(message.to_owned()));
-            message.clone_into(&mut self.said);
-        }
-    }
-
-    async fn wait(&mut self, message: &str) {
-        self.say(message);
-        sleep(POLL).await;
-    }
-
-    /// Returns the result once the command ends. An error is retried.
-    async fn round(&mut self) -> Result<Option<Result<String, Failure>>, Failure> {
-        let api = self.api;
+    /// An error is retried.
+    async fn round(&mut self) -> Result<Flow, Failure> {
         let mut site = Box::pin(self.checker.site(&self.cluster)).await?;
-        match next(&site, self.token.as_deref()) {
-            Err(failure) => return Ok(Some(Err(failure))),
-            Ok(Next::Attention(what)) => return Err(Failure::with(code::ACT, what)),
-            Ok(Next::Wait(what)) => self.wait(&what).await,
-            Ok(Next::Prove) => {
-                api.write(&site, &crate::request::verify(&site, true, Timestamp::now())?, false, false)
-                    .await?;
-                self.wait("Every member is rebuilt, and the last proof is requested.").await;
-            }
-            Ok(Next::Begin(turn)) => Box::pin(self.begin(&site, &turn)).await?,
-            Ok(Next::Finish(begun)) => {
-                if let Some(plan) = begun.amended(&self.options) {
-                    // A Pod that waits for an image would keep waiting for the old one.
-                    helper_pod::remove(api, &begun.pod()).await?;
-                    api.write(&site, &plan, false, false).await?;
-                    return Ok(None);
-                }
-                let member = begun.member();
-                let left = site.cluster.member_rebuild().map_or(0, |record| record.remaining.len());
-                self.say(&format!("Rebuilding {member} ({} more after it).", left.saturating_sub(1)));
-                if let Err(failure) = Box::pin(begun.finish(api, &self.cluster, &self.options)).await {
-                    return Ok(Some(Err(failure)));
-                }
-                self.say(&format!("{member} is refilled, and redundancy is verified."));
+        let next = next(&site, self.token.as_deref());
+        let turn = if let Ok(Next::Follow(turn)) = &next { Some(&**turn) } else { None };
+        self.announce(&site, turn);
+        Ok(match next {
+            Err(failure) => Flow::End(Err(failure)),
+            Ok(Next::Attention(what)) => Flow::Trouble(Failure::with(code::ACT, what)),
+            Ok(Next::Wait(what)) => self.follower.tell(&site, None, &what).await,
+            Ok(Next::Prepare) => Box::pin(self.follower.attend(&site, None)).await?,
+            Ok(Next::Follow(turn)) => {
+                self.follower.view.observe(&site, &turn, now());
+                Box::pin(self.follower.attend(&site, Some(&turn))).await?
             }
             Ok(Next::Done) => {
-                api.add_kept_volumes(std::slice::from_mut(&mut site)).await;
+                self.follower.mark(&site).await;
+                self.api.add_kept_volumes(std::slice::from_mut(&mut site)).await;
                 let text = text::result(&site);
-                if kept::valid_proof(&site).is_some() {
-                    return Ok(Some(Ok(text)));
-                }
-                let what = format!("{text}  next: run `kubectl holdfast verify{} --wait`", site.arguments());
-                return Ok(Some(Err(Failure::expected(code::ACT, what))));
+                Flow::End(if kept::valid_proof(&site).is_some() {
+                    Ok(text)
+                } else {
+                    Err(Failure::expected(
+                        code::ACT,
+                        format!("{text}  next: run `kubectl holdfast verify{} --wait`", site.arguments()),
+                    ))
+                })
             }
-        }
-        Ok(None)
+        })
     }
 
-    /// A site that has changed since it was read is evaluated again in the next round.
-    async fn begin(&mut self, site: &Site, turn: &Turn) -> Result<(), Failure> {
-        let plan = turn::begin(site, turn, &self.options, now())?;
-        let node = crate::request::find(site, &turn.member)?;
-        if let Some(wanted) = wanted_volumes(&site.cluster, node, None) {
-            let supply = supply(self.api).await?;
-            let stays =
-                |why| Failure::with(code::ACT, format!("{} stays in service, because {why}", turn.member));
-            supply.has_volumes(&wanted, turn.replaces_data).map_err(stays)?;
+    /// Says when a turn begins or ends.
+    fn announce(&mut self, site: &Site, turn: Option<&Record>) {
+        if self.turn.as_ref().map(|it| it.started_at) == turn.map(|it| it.started_at) {
+            return;
         }
-        if self.tried.as_ref() != Some(&turn.member) {
-            Box::pin(turn::try_out(self.api, site, turn, &self.options, now())).await?;
-            self.tried = Some(turn.member.clone());
-            // That took time, so the site is read again.
-            return Ok(());
+        let remaining = site.cluster.member_rebuild().map_or(&[][..], |record| &record.remaining);
+        let has_new_identity =
+            |it: &Record| site.record_of(&it.member).and_then(GarageNode::node_id) != Some(it.identity);
+        if let Some(last) =
+            self.turn.take().filter(|it| has_new_identity(it) && !site.cluster.has_cancelled_turn())
+        {
+            self.follower.view.say(&format!("{} is refilled, and redundancy is verified.", last.member));
         }
-        if !self.api.write(site, &plan, false, false).await? {
-            sleep(POLL).await;
+        if let Some(turn) = turn {
+            self.follower.view.say(&format!(
+                "Rebuilding {} ({} more after it).",
+                turn.member,
+                remaining.len().saturating_sub(1)
+            ));
         }
-        Ok(())
+        self.turn = turn.cloned();
     }
 }

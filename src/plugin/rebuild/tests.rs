@@ -8,12 +8,12 @@ use serde_json::{Value, from_value, json};
 use super::next::{Next, next};
 use super::request::{Intent, intent};
 use super::verdict;
-use crate::backend::claims::supply::Supply;
 use crate::cli::{Cli, Command};
 use crate::cluster::Site;
 use crate::report::tests::{cluster, id, member};
 use crate::verdict::Verdict;
 use crate::{Failure, code};
+use holdfast_reconciler::replace_disk::backend::claims::supply::Supply;
 
 const TIME: &str = "2026-01-02T03:00:00Z";
 const TOKEN: &str = "kubectl-1767322800";
@@ -24,7 +24,7 @@ fn site(annotations: &Value, record: Option<(&str, Value)>) -> Site {
         json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});
     let mut status = json!({"runningConfig": running});
     if let Some((reason, mut record)) = record {
-        (record["engine"], record["generation"]) = (json!("lmdb"), json!(1));
+        (record["engine"], record["generation"], record["target"]) = (json!("lmdb"), json!(1), json!("lmdb"));
         status["memberRebuild"] = record;
         status["conditions"] = json!([{"type": "MembersRebuilt", "status": "False", "reason": reason, "message": "why", "lastTransitionTime": TIME}]);
     }
@@ -33,7 +33,7 @@ fn site(annotations: &Value, record: Option<(&str, Value)>) -> Site {
 
 fn waiting_for(n: u8) -> (&'static str, Value) {
     let turn = json!({"member": "fast/kn-2", "nodeId": id(n), "replacesData": false});
-    ("Waiting", json!({"requestToken": "one", "remaining": ["fast/kn-2"], "next": turn}))
+    ("Rebuilding", json!({"requestToken": "one", "remaining": ["fast/kn-2"], "next": turn}))
 }
 
 fn completed() -> Site {
@@ -82,6 +82,14 @@ fn the_same_command_resumes_a_rebuild_and_does_not_repeat_a_complete_one() {
 }
 
 #[test]
+fn repeating_the_command_lets_the_operator_continue_what_an_earlier_release_began() {
+    let mut site = site(&json!({REBUILD: "one"}), Some(waiting_for(2)));
+    site.cluster.status.as_mut().unwrap().member_rebuild.as_mut().unwrap().target = None;
+    let resumed = json!({"metadata": {"annotations": {"garage.rajsingh.info/rebuild-resumed": "one"}}});
+    assert_eq!(ask(&site, "").unwrap().patch, Some(resumed));
+}
+
+#[test]
 fn for_an_object_from_git_the_command_prints_the_lines_to_commit() {
     let mut site = site(&json!({}), None);
     site.cluster.metadata.managed_fields = from_value(
@@ -103,10 +111,9 @@ fn a_member_that_is_down_is_refused_before_the_question() {
 }
 
 #[test]
-fn a_turn_begins_only_if_the_operator_offers_it_for_this_request_and_this_identity() {
+fn the_command_follows_only_its_own_request() {
     let step = |annotations: Value, record| next(&site(&annotations, record), Some("one"));
-    assert!(matches!(step(json!({REBUILD: "one"}), Some(waiting_for(2))), Ok(Next::Begin(_))));
-    assert!(matches!(step(json!({REBUILD: "one"}), Some(waiting_for(9))), Ok(Next::Wait(_))));
+    assert!(matches!(step(json!({REBUILD: "one"}), Some(waiting_for(2))), Ok(Next::Prepare)));
     assert!(matches!(step(json!({REBUILD: "one"}), None), Ok(Next::Attention(_))));
     let blocked = Some(("Blocked", json!({"requestToken": "one", "remaining": ["fast/kn-2"]})));
     assert!(matches!(step(json!({REBUILD: "one"}), blocked), Ok(Next::Attention(_))));

@@ -2,21 +2,12 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::claims::{Volume, Volumes};
+use holdfast_crds::claims::Volume;
 use holdfast_crds::units::count;
 
 use super::request::Intent;
 use crate::backend::claims::kept;
 use crate::cluster::Site;
-
-fn volumes(volumes: &Volumes) -> String {
-    let one = |volume: &Volume| {
-        let claim = volume.managed()?;
-        let class = claim.storage_class_name.as_deref().unwrap_or("the default class");
-        Some(format!("{} {} on {class}", volume.name, claim.size))
-    };
-    volumes.all().filter_map(one).collect::<Vec<_>>().join(", ")
-}
 
 /// The plan that is shown before the question.
 pub fn plan(site: &Site, intent: &Intent) -> String {
@@ -32,11 +23,15 @@ pub fn plan(site: &Site, intent: &Intent) -> String {
     };
     let _ = writeln!(text, "  engine   {}", intent.target.engine().as_str());
     if let Some(group) = intent.target.group_volumes() {
-        let _ = writeln!(text, "  volumes  {}", volumes(&group));
+        let _ = writeln!(
+            text,
+            "  volumes  {}",
+            group.all().filter_map(Volume::describe).collect::<Vec<_>>().join(", ")
+        );
     }
     text + "\nEach member is stopped after a proof, starts on empty metadata with a new identity, and is refilled from the others. Its data \
             volumes are replaced only for another class or a smaller size. The site serves clients meanwhile, but cannot lose another member. \
-            This command erases nothing.\n"
+            Nothing is erased.\n"
 }
 
 /// The result, with what may be deleted.

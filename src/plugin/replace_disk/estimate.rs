@@ -1,13 +1,14 @@
 //! How long the rest of a replacement takes, apart from copying data and manual work. Pure.
 
+use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::Time;
 use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::proof::Timings;
 
-use super::record::{Record, Step};
 use crate::cluster::Site;
 use crate::request::running_proof;
 use crate::style::span;
+use holdfast_crds::replace_disk::{Record, Step};
 
 /// Seconds for a step that is not a proof.
 const SHORT_STEP: i64 = 30;
@@ -53,13 +54,19 @@ pub fn text(site: &Site, record: &Record, now: Time) -> String {
     format!("about {}{rest}", span(minutes.max(1) * 60))
 }
 
-/// What another member stores. The member's own disk may be gone, or already new.
+/// What another member stores. The member's own disk may be gone, or already new. A volume that is a directory on a larger disk shows
+/// the usage of that disk, so the capacity of the role limits it.
 fn used(site: &Site, record: &Record) -> Option<u64> {
-    let others = site.members().filter(|node| node.member().as_ref() != Some(&record.member));
-    let disks = others.filter_map(|node| node.status.as_ref()?.data_partition.as_ref());
-    disks
-        .filter_map(|disk| {
-            disk.total.as_ref()?.bytes().ok()?.checked_sub(disk.available.as_ref()?.bytes().ok()?)
-        })
-        .min()
+    let stored = |node: &GarageNode| {
+        let disk = node.status.as_ref()?.data_partition.as_ref()?;
+        let used = disk.total.as_ref()?.bytes().ok()?.checked_sub(disk.available.as_ref()?.bytes().ok()?)?;
+        Some(
+            node.spec
+                .capacity
+                .as_ref()
+                .and_then(|it| it.bytes().ok())
+                .map_or(used, |capacity| used.min(capacity)),
+        )
+    };
+    site.members().filter(|node| node.member().as_ref() != Some(&record.member)).filter_map(stored).min()
 }

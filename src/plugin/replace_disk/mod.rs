@@ -1,38 +1,34 @@
-//! `replace-disk`: the whole replacement of a member's disks, with the requests and the checks of the single commands.
+//! `replace-disk`: requests the replacement of a member's disks, and follows the operator as it takes the steps.
 //!
-//! [`begin`] plans it and [`next`] decides each action; both are pure. [`start`] asks for the confirmations, and [`run`] reads the
-//! cluster and acts. The only state is the [`Record`] on the GarageCluster.
+//! [`intent`] works out the request; it is pure. [`run`] shows the plan and asks, and [`follow`] watches. The plan and its checks are
+//! the operator's own, from `holdfast_reconciler::replace_disk`.
 
-mod begin;
-mod case;
-mod check;
 mod estimate;
-mod next;
+mod follow;
+pub mod intent;
 mod question;
-mod record;
-mod requests;
 mod run;
-mod start;
 #[cfg(test)]
 mod tests;
 mod text;
-mod trial;
-pub mod turn;
 mod view;
 
 use std::time::Duration;
 
+use holdfast_crds::conditions::{ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::ids::KubernetesNodeName;
+use holdfast_crds::replace_disk::{Record, Selection, Step};
 use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use self::record::{Record, Step};
-pub use self::run::{PATIENCE, POLL, now};
-pub use self::start::{expiry, run};
-use crate::backend::claims::Selection;
+pub use self::follow::{Flow, Follower, expiry, now};
+pub use self::question::Input;
+pub use self::run::run;
 use crate::cli::Operator;
+use crate::cluster::Site;
 use crate::operands::OfMember;
+use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
 
 /// The command line.
 #[derive(Debug, Default, clap::Args)]
@@ -73,7 +69,7 @@ pub struct Arguments {
     /// Begin another replacement of a member whose disks were replaced within the last day
     #[arg(long)]
     again: bool,
-    /// Maximum time to run, such as 30m or 12h. The replacement can be resumed afterwards [default: no limit]
+    /// Maximum time to run, such as 30m or 12h. The replacement continues afterwards [default: no limit]
     #[arg(long, value_parser = holdfast_terminal::duration)]
     timeout: Option<Duration>,
     /// Keep waiting when an administrator must act, instead of exiting with code 3 after two minutes
@@ -89,6 +85,13 @@ pub struct Arguments {
     operator: Operator,
 }
 
+impl Arguments {
+    /// Those of `replace-disk CLUSTER MEMBER --cancel`.
+    pub fn of_cancellation(cluster: String, member: String, yes: bool, dry_run: bool) -> Self {
+        Self { of: OfMember::new(cluster, member), cancel: true, yes, dry_run, ..Self::default() }
+    }
+}
+
 /// A replacement that is not finished, as `status` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -99,17 +102,42 @@ pub struct InProgress {
     pub step: Step,
     /// That step in words.
     pub message: String,
-    /// The command that resumes it.
+    /// The command that follows or resumes it.
     pub resume: String,
+    /// The operator does not continue it until that command has run.
+    pub is_paused: bool,
 }
 
 /// The replacement in progress on a site, or why its record cannot be read.
 pub fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>, String> {
-    let record = Record::of(cluster).map_err(|failure| failure.what)?;
+    let record = Record::of(cluster)?;
     Ok(record.filter(|record| !record.is_over(cluster)).map(|record| InProgress {
         member: record.member.to_string(),
         step: record.step,
+        is_paused: record.is_paused(),
         message: text::position(&record),
         resume: record.resumption(&cluster.namespace().unwrap_or_default(), &cluster.name_any()),
     }))
+}
+
+/// `wait --for replace-disk`. The result of an earlier request does not answer a new one.
+pub fn verdict(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
+    let reported = condition(cluster, ConditionType::DiskReplaced);
+    let has = |reason: Reason| reported.filter(|it| it.reason == reason.as_str());
+    let record = cluster.disk_replacement();
+    let is_open =
+        cluster.new_disk_request().is_some() || record.as_ref().is_some_and(|it| !it.is_over(cluster));
+    let is_done = record.zip(cluster.disk_request().and_then(Result::ok)).is_some_and(|(record, request)| {
+        record.step == Step::Done && record.answers(&request) && record.difference(&request).is_none()
+    });
+    match (has(Reason::Completed), has(Reason::Spent).or(has(Reason::Cancelled))) {
+        _ if !is_open && cluster.disk_request().is_none() => {
+            not_requested(site, "disk replacement", "replace-disk")
+        }
+        (Some(it), _) if is_done => Verdict::Reached(words(it)),
+        (_, Some(it)) if !is_open && !is_done => Verdict::Nothing(words(it)),
+        (None, None) if has(Reason::KeepOldDisks).is_none() || is_done => not_yet(site, reported),
+        _ => Verdict::Waiting("the operator has not seen the request yet".to_owned()),
+    }
 }

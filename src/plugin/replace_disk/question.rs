@@ -2,83 +2,36 @@
 
 use std::io::{BufRead as _, IsTerminal as _};
 
+use holdfast_crds::replace_disk::Question;
+use holdfast_reconciler::replace_disk::next::Consent;
 use tokio::sync::oneshot;
 
-/// Something that only an administrator can know or decide.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Question {
-    /// The member may be stopped without a proof.
-    Unverified,
-    /// Its machine is powered off.
-    NodeIsOff,
-    /// The new disks are in place.
-    Swapped,
-}
-
-/// What has been confirmed to this process.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Consent {
-    pub unverified: bool,
-    pub node_is_off: bool,
-    pub swapped: bool,
-}
-
-impl Consent {
-    pub const fn give(&mut self, question: Question) {
-        match question {
-            Question::Unverified => self.unverified = true,
-            Question::NodeIsOff => self.node_is_off = true,
-            Question::Swapped => self.swapped = true,
-        }
+/// Whether a question has been confirmed to this process.
+pub const fn given(consent: &mut Consent, question: Question) -> &mut bool {
+    match question {
+        Question::NodeIsOff => &mut consent.node_is_off,
+        Question::Swapped => &mut consent.swapped,
+        _ => &mut consent.unverified,
     }
 }
 
-impl Question {
-    pub const fn flag(self) -> &'static str {
-        match self {
-            Self::Unverified => "--unverified",
-            Self::NodeIsOff => "--node-is-off",
-            Self::Swapped => "--swapped",
-        }
-    }
+/// A word, so that a key that was pressed earlier confirms nothing.
+fn word(question: Question) -> &'static str {
+    question.flag().rsplit('-').next().unwrap_or_default()
+}
 
-    /// A word, so that a key that was pressed earlier confirms nothing.
-    const fn word(self) -> &'static str {
-        match self {
-            Self::Unverified => "unverified",
-            Self::NodeIsOff => "off",
-            Self::Swapped => "swapped",
-        }
-    }
+/// The question for a terminal.
+pub fn prompt(question: Question) -> String {
+    format!("{}, type {:?}: ", question.stake(), word(question))
+}
 
-    /// What is at stake, up to the place where the way to confirm follows.
-    const fn stake(self) -> &'static str {
-        match self {
-            Self::Unverified => {
-                "Without a proof, data that only this member has is unavailable, and is lost if you wipe its old disks. To continue \
-                 without a proof"
-            }
-            Self::NodeIsOff => {
-                "Declaring the Node out of service removes all its Pods and detaches their volumes, which can corrupt data if the machine \
-                 still runs. If you have made sure that it is powered off"
-            }
-            Self::Swapped => "When the new disks are in place",
-        }
-    }
+/// How to confirm it without a terminal.
+pub fn by_flag(question: Question) -> String {
+    format!("{}, run the command again with {}.", question.stake(), question.flag())
+}
 
-    /// The question for a terminal.
-    pub fn prompt(self) -> String {
-        format!("{}, type {:?}: ", self.stake(), self.word())
-    }
-
-    /// How to confirm it without a terminal.
-    pub fn by_flag(self) -> String {
-        format!("{}, run the command again with {}.", self.stake(), self.flag())
-    }
-
-    pub fn is_confirmed_by(self, line: &str) -> bool {
-        line.trim().trim_matches('"').eq_ignore_ascii_case(self.word())
-    }
+pub fn is_confirmed_by(question: Question, line: &str) -> bool {
+    line.trim().trim_matches('"').eq_ignore_ascii_case(word(question))
 }
 
 /// Reads lines from a terminal without blocking, because the site is watched while a question is open.

@@ -1,338 +1,448 @@
-//! Reads the cluster, and performs what [`next`] decides until the replacement ends.
-
-use std::time::Duration;
+//! Shows the plan of a replacement, asks for the confirmations, makes the request, and follows it to its end.
 
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
-use holdfast_crds::status::Time;
-use jiff::Timestamp;
+use holdfast_crds::manifest::to_yaml;
+use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::replace_disk::{Question, Record, Step};
+use holdfast_reconciler::replace_disk::backend::{self, Preview};
+use holdfast_reconciler::replace_disk::case::{self, Fault};
+use holdfast_reconciler::replace_disk::next::{self, Consent, Next};
+use holdfast_reconciler::replace_disk::requests;
+use holdfast_reconciler::replace_disk::trial::{self, Trial, Tried};
 use kube::ResourceExt as _;
 use serde_json::json;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use super::next::{self, Action, Facts, Next, next};
-use super::question::{Consent, Input, Question};
-use super::record::{Record, Step};
+use super::follow::{Flow, Follower, PATIENCE, POLL, expiry, machine, now};
+use super::intent::{self, Intent};
+use super::question::{self, Input};
 use super::view::View;
-use super::{case, check, requests, text};
-use crate::backend::claims;
-use crate::backend::disk::{self, aside};
-use crate::backend::swap::Disks;
+use super::{Arguments, text};
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
 use crate::machines::Machine;
-use crate::request::Plan;
-use crate::{Failure, code, helper_pod};
+use crate::request;
+use crate::style::span;
+use crate::{Failure, code, helper_pod, print};
 
-pub const POLL: Duration = Duration::from_secs(2);
-/// How long a problem must last before the command ends. Several that need attention also pass, such as a Garage that is slow to answer.
-pub const PATIENCE: Duration = Duration::from_secs(120);
-const RESCHEDULE: Duration = Duration::from_secs(60);
-/// The pause after a change, which bounds the rate of calls if another client keeps undoing it.
-const AFTER_CHANGE: Duration = Duration::from_millis(200);
+/// How often the request is tried on a site that keeps changing.
+const ATTEMPTS: u32 = 5;
 
-pub fn now() -> Time {
-    Time::new(Timestamp::now())
+/// Runs the command.
+pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+    let (cluster, checker) =
+        (arguments.of.site(api).await?, Checker::new(api, arguments.operator.lease.clone()));
+    let token = format!("kubectl-{}", jiff::Timestamp::now().as_millisecond());
+    let (mut run, begun) = (Run { api, arguments, checker, cluster, token }, Instant::now());
+    let planned = Box::pin(run.plan()).await?;
+    let needs_trial =
+        planned.intent.record.is_untouched() && (planned.intent.is_new || arguments.image.is_some());
+    Box::pin(run.show(&planned, needs_trial)).await?;
+    if arguments.dry_run {
+        return Box::pin(run.dry_run(&planned)).await;
+    }
+    let limit = arguments.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
+    let mut input = Input::new();
+    let consent = confirm(&planned, arguments, &mut input).await?;
+    if needs_trial {
+        Box::pin(run.try_image(&planned)).await?;
+    }
+    Box::pin(run.retain(&planned)).await?;
+    let Planned { site, intent, .. } = Box::pin(run.commit(planned, consent)).await?;
+    let mut follower = Follower::new(api, &site, consent, input, arguments.keep_waiting, limit.is_some());
+    let is_own = !intent.is_begun && intent.changes.iter().any(|(key, _)| *key == key::REPLACE_DISK_REQUEST);
+    let mut followed = Followed { record: intent.record, is_begun: intent.is_begun };
+    let end = tokio::select! {
+        end = Box::pin(run.follow(&mut follower, &mut followed)) => Ok(end),
+        () = expiry(limit) => Err(code::TIMEOUT),
+        Ok(()) = tokio::signal::ctrl_c() => Err(code::INTERRUPTED),
+    };
+    follower.view.clear();
+    let (record, command) = (&followed.record, followed.record.command(&site.cluster));
+    let goes_on = if record.step == Step::Cancel {
+        format!("The operator continues the cancellation. To follow it, run `{command} --cancel`")
+    } else {
+        format!(
+            "The operator continues the replacement. To follow it, run `{command}`; to cancel it, add --cancel"
+        )
+    };
+    match end {
+        Ok(Ok(text)) => print(&text),
+        Ok(Err(failure)) if is_own && !followed.is_begun && Box::pin(run.withdraw(record)).await => {
+            Err(Failure {
+                what: format!("{}. The request is withdrawn", failure.what.trim_end_matches('.')),
+                ..failure
+            })
+        }
+        Ok(Err(failure))
+            if failure.is_expected || record.halted.is_some() || record.is_over(&site.cluster) =>
+        {
+            Err(failure)
+        }
+        Ok(Err(failure)) => {
+            let what = format!(
+                "{}. The replacement stays open. To resume, run `{command}`; to cancel it, add --cancel",
+                failure.what.trim_end_matches('.')
+            );
+            Err(Failure { what, ..failure })
+        }
+        Err(code::TIMEOUT) => {
+            let waited = span(i64::try_from(begun.elapsed().as_secs()).unwrap_or(i64::MAX));
+            Err(Failure::with(
+                code::TIMEOUT,
+                format!("timed out after {waited} at {}. {goes_on}", text::position(record)),
+            ))
+        }
+        Err(code) => {
+            Err(Failure::expected(code, format!("Interrupted at {}. {goes_on}", text::position(record))))
+        }
+    }
 }
 
-/// The state of a Node.
-pub async fn machine(api: &Cluster, node: Option<&str>) -> Result<Machine, Failure> {
-    let Some(node) = node else { return Ok(Machine::Unknown) };
-    Ok(Machine::of(api.node(node).await?.as_ref()))
+struct Run<'a> {
+    api: &'a Cluster,
+    arguments: &'a Arguments,
+    checker: Checker<'a>,
+    cluster: String,
+    /// The token of a request that this invocation makes.
+    token: String,
 }
 
-/// One invocation that carries out a replacement.
-pub struct Run<'a> {
-    pub api: &'a Cluster,
-    pub cluster: String,
-    pub checker: Checker<'a>,
-    /// The record as it was last read.
-    pub record: Record,
-    pub consent: Consent,
-    pub input: Input,
-    pub view: View,
-    pub keep_waiting: bool,
-    /// An unavailable API server is retried until `--timeout`.
-    pub has_timeout: bool,
-    /// Since when the Pod that checks the disks has had no Node.
-    pub unscheduled_since: Option<Instant>,
+/// An intent, and what it was derived from.
+struct Planned {
+    site: Site,
+    intent: Intent,
+    /// The state of the member's Node, and the value that confirms that it is off.
+    machine: Machine,
+    if_off: String,
 }
 
-/// How one round ends.
-enum Flow {
-    /// Something was changed, or is being waited for.
-    Continue,
-    /// Something is wrong that may pass.
-    Trouble(Failure),
-    /// The command ends.
-    End(Result<String, Failure>),
+/// The replacement as it was last read.
+struct Followed {
+    record: Record,
+    is_begun: bool,
+}
+
+impl Planned {
+    /// Whether Kubernetes must be told that the member's machine is off.
+    fn needs_taint(&self) -> bool {
+        let record = &self.intent.record;
+        self.machine == Machine::Down && record.step <= Step::Hold && !record.swap().is_tied_to_node()
+    }
+
+    /// The site with the image that this invocation names.
+    fn with_image(&self) -> Site {
+        let mut site = self.site.clone();
+        for (key, value) in self.intent.changes.iter().filter(|(key, _)| *key == key::REPLACE_DISK_IMAGE) {
+            site.cluster.annotations_mut().remove(*key);
+            site.cluster.annotations_mut().extend(value.clone().map(|value| ((*key).to_owned(), value)));
+        }
+        site
+    }
 }
 
 impl Run<'_> {
-    /// Returns the text of the result.
-    pub async fn finish(&mut self) -> Result<String, Failure> {
-        let mut trouble_since = None;
+    /// A site whose status is current. The operator may have run on the Node that has just died.
+    async fn current_site(&mut self) -> Result<Site, Failure> {
+        let (begun, mut view) = (Instant::now(), View::default());
         loop {
-            match Box::pin(self.round()).await.unwrap_or_else(Flow::Trouble) {
-                Flow::Continue => trouble_since = None,
-                Flow::End(end) => return end,
-                Flow::Trouble(failure) => {
-                    let has_lasted = trouble_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE;
-                    if has_lasted && !self.keep_waiting && !(failure.unavailable && self.has_timeout) {
-                        let what =
-                            format!("{}. {}", failure.what.trim_end_matches('.'), self.how_to_resume());
-                        return Err(Failure { what, ..failure });
-                    }
-                    self.view.say(&failure.what);
-                    sleep(POLL).await;
-                }
+            let site = Box::pin(self.checker.site(&self.cluster)).await?;
+            let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) else { return Ok(site) };
+            let what = format!("nothing was changed: {}", stale.message);
+            if self.arguments.timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
+                return Err(Failure::with(code::TIMEOUT, what));
             }
-        }
-    }
-
-    pub fn how_to_resume(&self) -> String {
-        format!("To resume, run `{}`", self.record.resumption(self.api.namespace(), &self.cluster))
-    }
-
-    /// An error is retried.
-    async fn round(&mut self) -> Result<Flow, Failure> {
-        let is_cancelling = self.record.step == Step::Cancel;
-        let site = if is_cancelling {
-            self.api.site(&self.cluster).await?
-        } else {
-            Box::pin(self.checker.site(&self.cluster)).await?
-        };
-        let is_same = |record: &Record| {
-            (record.started_at, &record.member) == (self.record.started_at, &self.record.member)
-        };
-        match Record::of(&site.cluster)?.filter(is_same) {
-            Some(record) if (record.step == Step::Cancel) == is_cancelling => self.record = record,
-            _ if is_cancelling => {
-                let machine =
-                    machine(self.api, self.record.node.as_ref().map(KubernetesNodeName::as_str)).await?;
-                return Ok(Flow::End(Ok(text::cancelled(&site, &self.record, machine))));
-            }
-            _ => {
-                let what = format!(
-                    "another client has cancelled this replacement or removed its record; run `kubectl holdfast status{}`",
-                    site.arguments()
-                );
-                return Ok(Flow::End(Err(Failure::with(code::ACT, what))));
-            }
-        }
-        let facts = Box::pin(self.read(site)).await?;
-        // H47: the statement is about this outage of the machine, and not about a later one.
-        self.consent.node_is_off &= facts.machine == Machine::Down;
-        self.view.observe(&facts);
-        let next = match next(&facts, self.consent) {
-            Ok(next) => next,
-            Err(failure) => return Ok(Flow::End(Err(failure))),
-        };
-        match next {
-            Next::Done => return Ok(Flow::End(Box::pin(self.result(facts)).await)),
-            Next::Attention(what) => return Err(Failure::with(code::ACT, what)),
-            Next::Write(plan) => self.write(&facts.site, &plan).await?,
-            Next::Do(action) => return Box::pin(self.perform(&facts, action)).await,
-            Next::Ask(_, why) if self.record.is_rebuild => {
-                let command = self.record.command(&facts.site.cluster);
-                let what = format!(
-                    "{why} A rebuild continues only with a proof, so bring the member back. If it is lost, end its turn with `{command} \
-                     --cancel`, and then replace its disks"
-                );
+            if begun.elapsed() >= PATIENCE && !self.arguments.keep_waiting {
                 return Err(Failure::with(code::ACT, what));
             }
-            Next::Ask(question, why) if self.input.is_open() => self.ask(question, &why).await,
-            Next::Ask(question, why) if question != Question::Swapped => {
-                return Err(Failure::with(code::ACT, format!("{why} {}", question.by_flag())));
-            }
-            Next::Ask(question, why) => self.tell(&facts, &format!("{why} {}", question.by_flag())).await,
-            Next::Manual(what) => {
-                self.tell(&facts, &what).await;
-                Box::pin(self.reschedule(&facts)).await?;
-            }
-            Next::Wait(message) => {
-                self.view.progress(&facts, &message);
-                sleep(POLL).await;
-            }
-        }
-        Ok(Flow::Continue)
-    }
-
-    async fn read(&self, site: Site) -> Result<Facts, Failure> {
-        let (api, record) = (self.api, self.record.clone());
-        let recorded = record.node.as_ref().map(KubernetesNodeName::as_str);
-        let node = case::node_of(&site, &record.member).filter(|_| record.step < Step::Release).or(recorded);
-        let machine = machine(api, node).await?;
-        let is_held = (Step::Hold..=Step::NewDisks).contains(&record.step);
-        let disks =
-            if is_held { Box::pin(record.swap().read(api, &site, machine)).await? } else { Disks::default() };
-        let has_pod = matches!(record.step, Step::NewDisks | Step::Release | Step::Cancel);
-        let pod = if has_pod { api.get(&check::name(&record)).await? } else { None };
-        Ok(Facts { site, record, machine, disks, pod, now: now() })
-    }
-
-    async fn tell(&mut self, facts: &Facts, what: &str) {
-        self.view.say(what);
-        self.view.progress(facts, "");
-        sleep(POLL).await;
-    }
-
-    async fn ask(&mut self, question: Question, why: &str) {
-        self.view.prompt(why, &question.prompt());
-        if let Ok(line) = timeout(POLL, self.input.line()).await {
-            self.view.answered();
-            if line.is_some_and(|line| question.is_confirmed_by(&line)) {
-                self.consent.give(question);
-            }
+            view.say(&format!("Waiting for a current status. {}", stale.message));
+            sleep(POLL).await;
         }
     }
 
-    /// A site that has changed since it was read is evaluated again in the next round.
-    async fn write(&self, site: &Site, plan: &Plan) -> Result<(), Failure> {
-        self.api.write(site, plan, false, false).await?;
-        sleep(AFTER_CHANGE).await;
+    async fn plan(&mut self) -> Result<Planned, Failure> {
+        let (api, arguments, word) = (self.api, self.arguments, self.arguments.of.member());
+        if arguments.cancel {
+            let site = Box::pin(api.site(&self.cluster)).await?;
+            let intent = intent::cancel(&site, word, now())?;
+            return Ok(Planned { site, intent, machine: Machine::Unknown, if_off: String::new() });
+        }
+        let site = Box::pin(self.current_site()).await?;
+        let member = request::member_named(&site, word);
+        let mut read =
+            machine(api, member.as_ref().ok().and_then(|member| case::node_of(&site, member))).await?;
+        let is_broken = member.as_ref().is_ok_and(|member| Fault::of(&site, member, read.1).is_some());
+        let intent = if let Some(stored) = intent::resumed(&site, arguments, is_broken, now())? {
+            read = machine(api, stored.node.as_ref().map(KubernetesNodeName::as_str)).await?;
+            intent::resume(&site, &stored, arguments, &self.token)?
+        } else {
+            let request = intent::request_of(&site, &member?, arguments, &self.token)?;
+            intent::begin(&site, &request, read.1, arguments, now())?
+        };
+        let (node, machine) = read;
+        if intent.is_new && arguments.node_is_off && machine == Machine::Ready {
+            let what = format!(
+                "--node-is-off is not true: the Node of {} is Ready. Check that you named the right member",
+                intent.record.member
+            );
+            return Err(Failure::with(code::ACT, what));
+        }
+        Ok(Planned {
+            if_off: next::answer(Question::NodeIsOff, &intent.record, node.as_ref()),
+            site,
+            intent,
+            machine,
+        })
+    }
+
+    /// Checks and prints the plan. It refuses a user who would lack a permission later, when the member is stopped.
+    async fn show(&self, planned: &Planned, needs_trial: bool) -> Result<(), Failure> {
+        let (site, Intent { record, case, is_new, .. }) = (&planned.with_image(), &planned.intent);
+        if record.step == Step::Cancel || record.is_over(&site.cluster) {
+            return print(&format!("{}: {case}\n", site.name()));
+        }
+        let swap = record.swap();
+        let trial = Box::pin(Trial::read(self.api, site, record, planned.machine)).await?;
+        let volumes = if swap.is_tied_to_node() { Vec::new() } else { self.api.volumes().await? };
+        let mut preview = Preview::default();
+        if *is_new {
+            preview = Box::pin(trial.check_plan(&volumes)).await?;
+        }
+        if !record.is_untouched() {
+            preview = Preview::default();
+        } else if !is_new {
+            preview = trial.objects.preview(site, &swap, &volumes)?;
+        }
+        let mut needed = if record.step < Step::Release { backend::permissions(&swap) } else { Vec::new() };
+        needed.extend(planned.needs_taint().then_some(("patch", "nodes", false)));
+        for permission @ (verb, resource, _) in needed {
+            if !self.api.may(permission).await? {
+                return Err(Failure::error(format!(
+                    "you may not {verb} {resource}, which this command needs; nothing was changed. See 'Roles for users' in the manual"
+                )));
+            }
+        }
+        print(&text::plan(site, record, case, &preview.old, now()))?;
+        print(&text::content(site, record, self.arguments.content, now()))?;
+        for warning in preview.warnings {
+            eprintln!("warning: {warning}");
+        }
+        if needs_trial {
+            Box::pin(trial.ask_admission()).await?;
+        }
         Ok(())
     }
 
-    /// Makes a write after an action that took time, unless another process has moved on meanwhile.
-    async fn write_after(&self, plan: impl Fn(&Site) -> Result<Plan, Failure>) -> Result<(), Failure> {
-        loop {
-            let site = Box::new(Box::pin(self.api.site(&self.cluster)).await?);
-            if Record::of(&site.cluster)?.as_ref() != Some(&self.record)
-                || Box::pin(self.api.write(&site, &plan(&site)?, false, false)).await?
-            {
-                return Ok(());
-            }
-            sleep(AFTER_CHANGE).await;
+    async fn dry_run(&self, planned: &Planned) -> Result<(), Failure> {
+        let Planned { site, intent, .. } = planned;
+        if let Some(plan) = intent::write(site, &intent.changes)? {
+            self.api.write(site, &plan, true, false).await?;
         }
+        let request =
+            intent.changes.iter().find(|(key, value)| *key == key::REPLACE_DISK_REQUEST && value.is_some());
+        if let Some((key, value)) = request.filter(|_| !intent.is_begun) {
+            print(&format!(
+                "\nTo request this from a manifest instead:\n\n{}\n",
+                to_yaml(&json!({"metadata": {"annotations": {*key: value}}}))
+            ))?;
+        }
+        print("Dry run: nothing was changed.\n")
     }
 
-    async fn perform(&mut self, facts: &Facts, action: Action) -> Result<Flow, Failure> {
-        let (api, Facts { site, record, .. }) = (self.api, facts);
-        let swap = record.swap();
-        self.view.clear();
-        match action {
-            Action::Taint(name) => {
-                // Only the Node as it is read here is tainted, so that one that has just returned is not.
-                let Some(node) =
-                    api.node(&name).await?.filter(|node| Machine::of(Some(node)) == Machine::Down)
-                else {
-                    return Ok(Flow::Continue);
-                };
-                let taints =
-                    node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).map(|taint| json!(taint));
-                let off =
-                    json!({"key": OUT_OF_SERVICE_TAINT, "value": "nodeshutdown", "effect": "NoExecute"});
-                let taints: Vec<_> = taints.chain([off]).collect();
-                api.patch_node(&name, json!({"metadata": {"resourceVersion": node.resource_version()}, "spec": {"taints": taints}})).await?;
-                self.view.say(&format!("Node {name} is tainted as out of service."));
-            }
-            Action::SetAside => {
-                Box::pin(claims::set_aside(api, site, &swap)).await?;
-                self.write_after(|_| Ok(requests::store(Some(&record.at(Step::NewDisks, now()))))).await?;
-            }
-            Action::Create(claims) => {
-                for claim in &claims {
-                    api.create(claim).await?;
-                }
-            }
-            Action::Check => drop(
-                api.create(&check::pod(
-                    record,
-                    Box::pin(swap.check(api, site, facts.machine, &record.image)).await?,
-                )?)
-                .await?,
-            ),
-            Action::RemovePod => helper_pod::remove(api, &check::name(record)).await?,
-            Action::Reject(why) => {
-                let advice = Box::pin(swap.reject(api, site)).await?;
-                return Box::pin(
-                    self.end_check(&format!("its new {}s failed their check: {why}. {advice}", swap.noun())),
-                )
-                .await;
-            }
-            Action::Abandon(why) => {
-                let why = format!(
-                    "the check of its new {}s could not run: {why}. Make sure that they are writable, and that an image which you \
-                     name with --image has the tools of BusyBox",
-                    swap.noun()
-                );
-                return Box::pin(self.end_check(&why)).await;
-            }
-            Action::MoveBack => return Box::pin(self.move_back(site)).await,
-            Action::GoBack => {
-                match Box::pin(claims::back::restore(api, site, &record.member, &record.old_volumes)).await? {
-                    Ok(()) => self.write_after(|site| requests::release(site, record, None)).await?,
-                    Err(why) => {
-                        self.write_after(|_| Ok(requests::store(None))).await?;
-                        let what = format!(
-                            "the replacement is cancelled, but {} stays out of service without its old volumes: {why}. To give it new ones, \
-                         run `{}`",
-                            record.member,
-                            record.command(&site.cluster)
-                        );
-                        return Ok(Flow::End(Err(Failure::with(code::ACT, what))));
+    /// H50: runs the operator's trial now, so that a failure ends the command before it has changed anything.
+    async fn try_image(&self, planned: &Planned) -> Result<(), Failure> {
+        let (site, mut said) = (planned.with_image(), String::new());
+        let result = loop {
+            let trial =
+                Box::pin(Trial::read(self.api, &site, &planned.intent.record, planned.machine)).await?;
+            match Box::pin(trial.run_image(now())).await {
+                Ok(Tried::Pending(Next::Do(actions))) => {
+                    for action in &actions {
+                        Box::pin(action.perform(self.api)).await?;
                     }
                 }
+                Ok(Tried::Pending(Next::Attention(why))) => break Err(Failure::with(code::ACT, why)),
+                Ok(Tried::Pending(Next::Wait(what))) if what != said => {
+                    eprintln!("{what}");
+                    said = what;
+                }
+                Ok(Tried::Pending(_)) => sleep(helper_pod::POLL).await,
+                Ok(Tried::Skipped(warning)) => {
+                    eprintln!("warning: {warning}");
+                    break Ok(());
+                }
+                result => break result.map(drop).map_err(Failure::from),
             }
+        };
+        // The operator takes the result from the Pod when it begins.
+        if result.is_err() || planned.intent.is_begun {
+            helper_pod::remove(self.api, &trial::name(&site)).await?;
         }
-        sleep(AFTER_CHANGE).await;
-        Ok(Flow::Continue)
+        result
     }
 
-    /// U10: ends a cancelled turn of a pool member. It is released only when its old metadata is back.
-    async fn move_back(&self, site: &Site) -> Result<Flow, Failure> {
-        let (record, name) = (&self.record, check::name(&self.record));
-        helper_pod::remove(self.api, &name).await?;
-        disk::is_out(site, &record.member)?;
-        let helper = disk::helper(self.api, site, &record.member, &record.image).await?;
-        let spec = aside::pod(site, &record.member, record.identity, aside::Direction::Back, &helper)?;
-        let pod = helper_pod::spec::pod(&name, &spec)?;
-        if let Err(why) = Box::pin(helper_pod::run(self.api, &pod, helper_pod::DEADLINE)).await? {
-            self.write_after(|_| Ok(requests::store(None))).await?;
-            let what = format!(
-                "the turn is cancelled, but {} stays out of service, because its metadata could not be moved back: {why}. If its metadata \
-                 directory has a subdirectory {}, move the contents of that back. Then run `kubectl holdfast release{}`",
-                record.member,
-                aside::directory(record.identity),
-                site.arguments()
-            );
-            return Ok(Flow::End(Err(Failure::with(code::ACT, what))));
-        }
-        self.write_after(|site| requests::release(site, record, None)).await?;
-        Ok(Flow::Continue)
-    }
-
-    /// Ends the command after a check that did not pass. Someone may now work on the disks, so a swap must be confirmed again.
-    async fn end_check(&self, why: &str) -> Result<Flow, Failure> {
-        let record = &self.record;
-        self.write_after(|_| Ok(requests::store(Some(&Record { swapped: false, ..record.clone() })))).await?;
-        helper_pod::remove(self.api, &check::name(record)).await?;
-        let what = format!("{} stays out of service, because {why}. {}", record.member, self.how_to_resume());
-        Ok(Flow::End(Err(Failure::with(code::ACT, what))))
-    }
-
-    /// Replaces a Pod that has waited long for a Node. The scheduler may otherwise not try it again for five minutes.
-    async fn reschedule(&mut self, facts: &Facts) -> Result<(), Failure> {
-        if !matches!(check::state(facts.pod.as_ref()), helper_pod::State::Unscheduled(_)) {
-            self.unscheduled_since = None;
-        } else if self.unscheduled_since.get_or_insert_with(Instant::now).elapsed() >= RESCHEDULE {
-            self.unscheduled_since = None;
-            helper_pod::remove(self.api, &check::name(&facts.record)).await?;
+    /// H51: the operator may not be permitted to do this, and the command may not be running when it is needed.
+    async fn retain(&self, planned: &Planned) -> Result<(), Failure> {
+        let record = &planned.intent.record;
+        if record.step <= Step::SetAside {
+            for action in Box::pin(backend::Objects::read(self.api, &planned.site, record))
+                .await?
+                .retain(&record.swap())
+            {
+                Box::pin(action.perform(self.api)).await?;
+            }
         }
         Ok(())
     }
 
-    async fn result(&self, facts: Facts) -> Result<String, Failure> {
-        let Facts { mut site, record, machine, .. } = facts;
-        self.api.add_kept_volumes(std::slice::from_mut(&mut site)).await;
-        let text = self.view.repaired() + &text::result(&site, &record, machine);
-        if next::has_succeeded(&site, &record) {
-            return Ok(text);
+    /// Makes the request. The site may have changed while the user answered, so only the plan that was shown is requested.
+    async fn commit(&mut self, mut planned: Planned, consent: Consent) -> Result<Planned, Failure> {
+        let shown = (planned.intent.record.clone(), planned.intent.case.clone(), planned.if_off.clone());
+        for left in (0..ATTEMPTS).rev() {
+            let is_off = consent.node_is_off && planned.needs_taint() && planned.if_off == shown.2;
+            planned.intent.changes.extend(is_off.then(|| (Question::NodeIsOff.key(), Some(shown.2.clone()))));
+            let Some(plan) = intent::write(&planned.site, &planned.intent.changes)? else { break };
+            if self.api.write(&planned.site, &plan, false, left == 0).await? {
+                break;
+            }
+            planned = Box::pin(self.plan()).await?;
+            let Intent { record, case, is_new, .. } = &planned.intent;
+            if *is_new && !(record.has_plan_of(&shown.0) && *case == shown.1) {
+                return Err(Failure::error(format!(
+                    "{} changed in the meantime, so nothing was done: run it again",
+                    planned.site.name()
+                )));
+            }
         }
-        Err(Failure::expected(
-            code::ACT,
-            format!("{text}  next: run `kubectl holdfast status{}`", site.arguments()),
-        ))
+        Ok(planned)
     }
+
+    /// Takes back a request that has not begun, so that it does not begin later and unexpectedly. Returns whether it did.
+    async fn withdraw(&self, record: &Record) -> bool {
+        let withdrawn = async {
+            let site = Box::pin(self.api.site(&self.cluster)).await?;
+            let is_waiting = site.cluster.new_disk_request().is_some_and(|request| record.answers(&request));
+            match intent::write(&site, &[(key::REPLACE_DISK_REQUEST, None)])?.filter(|_| is_waiting) {
+                Some(plan) => Ok::<_, Failure>(self.api.write(&site, &plan, false, false).await?),
+                None => Ok(false),
+            }
+        };
+        // After a failure, the message says that the request stays.
+        Box::pin(withdrawn).await.unwrap_or(false)
+    }
+
+    /// Returns the text of the result.
+    async fn follow(
+        &mut self,
+        follower: &mut Follower<'_>,
+        followed: &mut Followed,
+    ) -> Result<String, Failure> {
+        loop {
+            let round = Box::pin(self.round(follower, followed)).await;
+            if let Some(end) = follower.conclude(round).await {
+                return end;
+            }
+        }
+    }
+
+    async fn round(&mut self, follower: &mut Follower<'_>, followed: &mut Followed) -> Result<Flow, Failure> {
+        let mut site = Box::pin(self.checker.site(&self.cluster)).await?;
+        let last = &followed.record;
+        let is_same = |it: &Record| {
+            it.member == last.member
+                && if followed.is_begun {
+                    it.started_at == last.started_at
+                } else {
+                    it.request == last.request
+                }
+        };
+        let stored = intent::stored(&site)?.filter(is_same);
+        let is_waiting = !followed.is_begun
+            && site.cluster.new_disk_request().is_some_and(|request| last.answers(&request));
+        let is_cancelled = stored.as_ref().map_or(!is_waiting, |it| it.step >= Step::Cancel);
+        if is_cancelled && !self.arguments.cancel {
+            let what = format!(
+                "another client has cancelled this replacement or removed its record; run `kubectl holdfast status{}`",
+                site.arguments()
+            );
+            return Ok(Flow::End(Err(Failure::expected(code::ACT, what))));
+        }
+        let is_over = stored.as_ref().map_or(is_cancelled, |it| {
+            it.halted.is_none()
+                && it.is_over(&site.cluster)
+                && (it.step != Step::Refill || it.request.is_none())
+        });
+        if let Some(record) = stored {
+            follower.view.observe(&site, &record, now());
+            *followed = Followed { record, is_begun: true };
+        }
+        let record = &followed.record;
+        if !is_over || site.notices.iter().any(crate::notice::Notice::is_stale) && !is_cancelled {
+            return Box::pin(follower.attend(&site, Some(record))).await;
+        }
+        follower.mark(&site).await;
+        let (_, machine) = machine(self.api, record.node.as_ref().map(KubernetesNodeName::as_str)).await?;
+        if is_cancelled {
+            return Ok(Flow::End(Ok(text::cancelled(&site, record, machine))));
+        }
+        let reported = requests::store(Some(&record.with(|it| it.is_reported = true)));
+        if record.request.is_some()
+            && !record.is_reported
+            && !self.api.write(&site, &reported, false, false).await?
+        {
+            return Ok(Flow::Continue);
+        }
+        self.api.add_kept_volumes(std::slice::from_mut(&mut site)).await;
+        let text = follower.view.repaired() + &text::result(&site, record, machine);
+        Ok(Flow::End(if next::has_succeeded(&site, record) {
+            Ok(text)
+        } else {
+            Err(Failure::expected(
+                code::ACT,
+                format!("{text}  next: run `kubectl holdfast status{}`", site.arguments()),
+            ))
+        }))
+    }
+}
+
+/// Asks all that is known to be needed now, so that the rest runs unattended.
+async fn confirm(planned: &Planned, arguments: &Arguments, input: &mut Input) -> Result<Consent, Failure> {
+    let intent = &planned.intent;
+    let mut consent = Consent {
+        unverified: arguments.unverified,
+        node_is_off: arguments.node_is_off,
+        swapped: arguments.swapped,
+    };
+    let confirms_unverified = intent.changes.iter().any(|(key, _)| *key == Question::Unverified.key());
+    let open = [
+        (Question::Unverified, confirms_unverified && !consent.unverified),
+        (Question::NodeIsOff, planned.needs_taint() && intent.record.unverified && !consent.node_is_off),
+    ];
+    let open: Vec<Question> =
+        open.into_iter().filter_map(|(question, is_open)| is_open.then_some(question)).collect();
+    let asks_plan = intent.is_new && !arguments.yes;
+    if !input.is_open() && !open.is_empty() {
+        let each: Vec<String> = open.iter().copied().map(question::by_flag).collect();
+        let plan = if asks_plan { " Add --yes to confirm the plan." } else { "" };
+        let what = format!(
+            "nothing was changed, because standard input is not a terminal. {}{plan}",
+            each.join(" ")
+        );
+        return Err(Failure::with(code::ACT, what));
+    }
+    for question in open {
+        eprint!("\n{}", question::prompt(question));
+        if !input.line().await.is_some_and(|line| question::is_confirmed_by(question, &line)) {
+            return Err(Failure::expected(code::ACT, "nothing was changed"));
+        }
+        *question::given(&mut consent, question) = true;
+    }
+    if asks_plan {
+        request::ask(if arguments.cancel {
+            "\nThe replacement ends."
+        } else {
+            "\nThe operator takes these steps, also after this command has ended."
+        })?;
+    }
+    Ok(consent)
 }

@@ -3,60 +3,18 @@
 use std::fmt::Write as _;
 
 use holdfast_crds::explain::Urgency;
+use holdfast_crds::replace_disk::{Record, Step};
 use holdfast_crds::status::Time;
+use holdfast_reconciler::replace_disk::backend::disk::aside;
+use holdfast_reconciler::replace_disk::case::Fault;
+pub use holdfast_reconciler::replace_disk::text::position;
+use holdfast_reconciler::replace_disk::text::{subject, title};
 
-use super::case::Fault;
 use super::estimate;
-use super::record::{Record, Step};
-use crate::backend::claims::{Selection, kept};
-use crate::backend::disk::aside;
+use crate::backend::claims::kept;
 use crate::cluster::Site;
 use crate::machines::Machine;
 use crate::style::{Style, span};
-
-/// `the data volume of MEMBER`.
-pub fn subject(record: &Record) -> String {
-    let (noun, member) = (record.swap().noun(), &record.member);
-    match &record.new {
-        Selection::All => format!("the {noun}s of {member}"),
-        new => format!("the {new} {noun} of {member}"),
-    }
-}
-
-/// What a step does.
-pub fn title(record: &Record, step: Step) -> String {
-    let swap = record.swap();
-    let place = swap.to_node.map(|node| format!(" on Node {node}")).unwrap_or_default();
-    match step {
-        Step::Verify => "Verify that every block is on every node".to_owned(),
-        Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
-        Step::Hold => "Take the member out of service".to_owned(),
-        Step::SetAside => "Delete its claims, and keep their volumes".to_owned(),
-        Step::NewDisks if swap.in_place.is_some() => "Move its metadata into a subdirectory".to_owned(),
-        Step::Release if swap.in_place.is_some() => "Start the member on empty metadata".to_owned(),
-        Step::NewDisks if swap.is_tied_to_node() => {
-            format!("Wait for you to mount the new disks{place}, and prepare them")
-        }
-        Step::NewDisks if record.pause => {
-            format!("Wait for you to swap the disks, then create empty volumes{place}")
-        }
-        Step::NewDisks => format!("Create new claims{place}, and check that their volumes are empty"),
-        Step::Release => format!("Start the member on the new {}s", swap.noun()),
-        Step::Replace => "Give its role to its new identity".to_owned(),
-        Step::Refill => "Refill the member, and verify redundancy".to_owned(),
-        Step::Done => "Done".to_owned(),
-        Step::Cancel => "Cancel the replacement".to_owned(),
-    }
-}
-
-/// `step 2 of 7: TITLE`.
-pub fn position(record: &Record) -> String {
-    let (steps, title) = (record.steps(), title(record, record.step));
-    match steps.iter().position(|step| *step == record.step) {
-        Some(index) => format!("step {} of {}: {title}", index + 1, steps.len()),
-        None => title,
-    }
-}
 
 /// The case, in a sentence or two.
 pub fn case(record: &Record, fault: Option<Fault>) -> String {
@@ -96,8 +54,7 @@ pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time)
     text.push('\n');
     let subject = if record.step == record.first { "This" } else { "The rest" };
     if !old.is_empty() && record.first != Step::Replace {
-        let _ =
-            writeln!(text, "Old {}s: {}. This command erases nothing.", record.swap().noun(), old.join(", "));
+        let _ = writeln!(text, "Old {}s: {}. Nothing is erased.", record.swap().noun(), old.join(", "));
     }
     let _ = writeln!(
         text,
@@ -193,10 +150,10 @@ fn how_to_untaint(record: &Record, machine: Machine) -> String {
 
 /// The result of a cancellation.
 pub fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
-    let volumes = if record.old_volumes.is_empty() {
+    let volumes = if record.swap().is_tied_to_node() {
         ""
     } else {
-        " Its old volumes keep the reclaim policy Retain if they were set aside."
+        " Volumes that got the reclaim policy Retain for it keep that."
     };
     format!(
         "{}: the replacement of {} is cancelled.{volumes}\n{}  next: run `kubectl holdfast status{}`\n",

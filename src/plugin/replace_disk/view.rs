@@ -3,14 +3,14 @@
 
 use holdfast_crds::status::Time;
 
-use super::next::Facts;
-use super::record::Step;
 use super::{estimate, text};
+use crate::cluster::Site;
 use crate::nodes::node_table;
 use crate::refill::Refill;
 use crate::report::report;
 use crate::screen::Screen;
 use crate::style::span;
+use holdfast_crds::replace_disk::{Record, Step};
 
 /// The view cuts lines at the edge of the terminal, so a message is broken into lines of at most this many characters.
 const WIDTH: usize = 79;
@@ -69,15 +69,28 @@ pub struct View {
 }
 
 impl View {
-    /// Takes new facts. A log gets a line when the step changes.
-    pub fn observe(&mut self, facts: &Facts) {
-        let Facts { site, record, now, .. } = facts;
-        if self.reminders.as_ref().is_none_or(|it| it.step != record.step) {
-            self.reminders = Some(Reminders::new(record.step, *now));
+    /// Takes the record as it was read. A log gets a line for each step, also for one that began and ended between two reads.
+    pub fn observe(&mut self, site: &Site, record: &Record, now: Time) {
+        let last = self.reminders.as_ref().map(|it| it.step);
+        if last != Some(record.step) {
+            self.reminders = Some(Reminders::new(record.step, now));
             self.unlogged = None;
-            if record.step < Step::Done && !self.screen.live {
-                let left = estimate::text(site, record, *now);
-                self.say(&format!("{} (time left: {left})", text::position(record)));
+            let is_new = |step: &Step| {
+                *step == record.step || last.is_some_and(|last| last < *step) && *step < record.step
+            };
+            for step in record
+                .steps()
+                .into_iter()
+                .filter(is_new)
+                .filter(|_| !self.screen.live && record.step <= Step::Done)
+                .collect::<Vec<_>>()
+            {
+                let record = record.at(step, now);
+                self.say(&format!(
+                    "{} (time left: {})",
+                    text::position(&record),
+                    estimate::text(site, &record, now)
+                ));
             }
         }
         if let Some(status) = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref())
@@ -88,8 +101,7 @@ impl View {
     }
 
     /// Shows what is being waited for.
-    pub fn progress(&mut self, facts: &Facts, message: &str) {
-        let Facts { site, record, now, .. } = facts;
+    pub fn progress(&mut self, site: &Site, record: &Record, now: Time, message: &str) {
         self.end_prompt();
         if !message.is_empty() {
             self.said.clear();
@@ -101,8 +113,7 @@ impl View {
             let style = self.screen.style;
             let table =
                 if nodes.is_empty() { String::new() } else { node_table(&nodes, style, now.timestamp()) };
-            let mut picture =
-                format!("{}{}{table}", text::steps(site, record, style, *now), wrapped(message));
+            let mut picture = format!("{}{}{table}", text::steps(site, record, style, now), wrapped(message));
             picture.extend(refill.into_iter().map(|line| line + "\n"));
             self.screen.show(picture);
         } else if !message.is_empty() {
@@ -110,7 +121,7 @@ impl View {
             let parts: Vec<String> =
                 [format!("  after {waited}: {message}")].into_iter().chain(refill).collect();
             self.unlogged = Some(parts.join("; "));
-            if self.reminders.as_mut().is_some_and(|it| it.take(*now)) {
+            if self.reminders.as_mut().is_some_and(|it| it.take(now)) {
                 self.screen.say(self.unlogged.take());
             }
         }

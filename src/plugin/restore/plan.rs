@@ -11,8 +11,9 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
-use crate::disk_task::{Restore, Task};
 use crate::{Failure, backend, code, helper_pod};
+pub use holdfast_reconciler::replace_disk::backend::Disk;
+use holdfast_reconciler::replace_disk::helper_pod::task::{Restore, Task};
 
 /// Garage removes the record of a deletion after this time. An older snapshot brings the object back.
 const TOMBSTONE_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
@@ -51,14 +52,6 @@ pub struct Choice {
     pub dry_run: bool,
 }
 
-/// A volume of Garage's Pod.
-pub struct Disk {
-    /// Where Garage sees it.
-    pub mount: String,
-    /// Its source, as in a Pod's `volumes`.
-    pub source: Value,
-}
-
 /// The Pod. `spec` says where and as whom it runs, and `disks` are the member's. It mounts them where Garage does.
 pub fn pod(
     site: &Site,
@@ -95,7 +88,7 @@ pub fn pod(
     spec["volumes"] = volumes.into();
     spec["containers"][0]["volumeMounts"] = mounts.into();
     helper_pod::assign(&mut spec, &task([METADATA_MOUNT, &directory, engine(site, member)?], choice, now));
-    helper_pod::spec::pod(&pod_name(site, member), &spec)
+    Ok(helper_pod::spec::pod(&pod_name(site, member), &spec)?)
 }
 
 pub(super) fn task([metadata, snapshots, engine]: [&str; 3], choice: &Choice, now: Timestamp) -> Task {

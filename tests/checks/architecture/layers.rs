@@ -24,6 +24,8 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "status",
             "maintenance",
             "rebuild",
+            "client",
+            "replace_disk",
             "buckets",
         ],
     ),

@@ -50,6 +50,8 @@ enum Remedy {
     CleanUpUploads,
     /// `kubectl holdfast rebuild --resume`.
     Rebuild,
+    /// `kubectl holdfast replace-disk` for a replacement that is open.
+    ReplaceDisk(String),
 }
 
 /// The `kubectl` commands in a text that change something and need nothing filled in.
@@ -80,11 +82,13 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
     // The manual allows that only after a proof has synced the metadata.
     let is_synced = mentions(&["proof    Settling", "proof    ScanningBlocks"]);
     all.extend((is_synced && mentions(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
-    let is_due =
-        ["Waiting", "Rebuilding", "Paused", "Stalled", "Incomplete"].map(|it| format!("MembersRebuilt {it}"));
+    let is_due = ["Waiting", "Rebuilding", "Blocked", "Paused", "Stalled", "Incomplete"]
+        .map(|it| format!("MembersRebuilt {it}"));
     all.extend(is_due.iter().any(|words| text.contains(words)).then_some(Remedy::Rebuild));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
-    if leaving == Some(&member)
+    if mentions(&["open     replace-disk"]) {
+        all.extend((!mentions(&["DiskReplaced Replacing"])).then_some(Remedy::ReplaceDisk(member)));
+    } else if leaving == Some(&member)
         && mentions(&["MemberRemoved MemberDown", "MemberRemoved Stalled"])
         && mentions(&["--lost"])
     {
@@ -118,6 +122,8 @@ async fn report(world: &World) -> Result<Report> {
                 report.is_calm &=
                     is_true || is_optional || !["StorageRolloutReady", "NodeLocalPoolsReady"].contains(&kind);
                 report.is_calm &= is_true || kind != "MembersRebuilt" || reason == "Spent";
+                report.is_calm &=
+                    is_true || kind != "DiskReplaced" || ["Spent", "Cancelled", "Refused"].contains(&reason);
                 report.reasons.extend([name, kind, reason]);
                 report.text.extend([name, ": ", kind, " ", reason, ": ", message, "\n"]);
             }
@@ -146,6 +152,7 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
         Remedy::Withdraw(member) => world.holdfast("remove", &format!("{member} --withdraw")).await.map(drop),
         Remedy::GiveUp(member) => world.holdfast("remove", &format!("{member} --lost --yes")).await.map(drop),
         Remedy::Rebuild => rebuild::finish(world).await,
+        Remedy::ReplaceDisk(member) => super::actions::replace_disk::finish(world, member).await,
         Remedy::CleanUpUploads => clean_up_uploads(world).await,
         Remedy::NewDisks(member) => {
             if operations::take_out(world, member, false).await? {

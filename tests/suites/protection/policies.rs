@@ -194,7 +194,7 @@ pub async fn evictions_wait_for_the_proof_of_a_replacement(bed: Arc<Bed>) -> Tes
     admin.run("replace-disk kn-2 --cancel --yes", 0).await?;
     assert!(is_refused, "a member could be evicted during the proof");
     let message = condition(&site, "DisruptionAllowed")["message"].to_string();
-    assert!(message.contains("until the proof for the disk replacement has completed"), "{message}");
+    assert!(message.contains("until the proof for replace-disk has completed"), "{message}");
     Ok(())
 }
 

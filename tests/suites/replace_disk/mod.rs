@@ -1,4 +1,4 @@
-//! `kubectl holdfast replace-disk` on the simulated kubelet: interrupted, cancelled, mistyped, and for each kind of member.
+//! Disk replacements on the simulated kubelet: interrupted, cancelled, mistyped, and for each kind of member.
 
 mod on_claims;
 mod pool;
@@ -12,7 +12,7 @@ use holdfast_tests::test;
 use on_claims::{
     a_cancelled_replacement_gives_the_member_its_old_volume_back,
     a_mistake_is_refused_before_anything_is_changed,
-    a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails,
+    a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step,
     status_tells_how_to_finish_a_replacement_whose_site_was_pruned,
 };
 use pool::{
@@ -27,7 +27,7 @@ pub fn suite() -> Suite {
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Ci, a_mistake_is_refused_before_anything_is_changed),
-            test!(Soak, a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails),
+            test!(Ci, a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step),
             test!(Soak, a_cancelled_replacement_gives_the_member_its_old_volume_back),
             test!(Soak, status_tells_how_to_finish_a_replacement_whose_site_was_pruned),
             test!(Soak, a_dead_disk_of_a_pool_is_swapped_while_the_command_waits),

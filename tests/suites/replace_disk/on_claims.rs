@@ -5,13 +5,15 @@ use std::sync::Arc;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Pace;
-use holdfast_tests::plugin::killed_after_each_write;
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
 use super::{OBJECTS, read_back, write};
 use crate::steps::{Admin, Result, WITHIN, eventually};
+
+const CONDITION: &str = "DiskReplaced";
+const REQUEST: &str = "replace-disk-request";
 
 async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
@@ -48,7 +50,23 @@ pub async fn a_mistake_is_refused_before_anything_is_changed(bed: Arc<Bed>) -> T
     Ok(())
 }
 
-pub async fn a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails(
+/// The record with which the plugin of the last release began a replacement. The operator leaves it alone.
+async fn an_earlier_replacement_stays_paused(admin: &Admin, member: &str, identity: &str) -> Result<()> {
+    let (Admin { bed, site }, at) = (admin, "2026-01-02T03:00:00Z");
+    let record = json!({"siteUid": site.get(&bed.client).await?.metadata.uid, "member": member, "identity": identity, "node": "kn-2",
+        "new": "all", "toNode": null, "image": "busybox:1.37", "onSystemDisk": [], "unverified": false, "oneCopy": false, "pause": false,
+        "swapped": false, "wasHeld": false, "startedAt": at, "first": "Verify", "step": "Verify", "stepSince": at, "verifiedBefore": null,
+        "proofSeconds": null, "holdStartedAt": null, "oldVolumes": {}});
+    site.annotate(bed, "garage.rajsingh.info/replace-disk", Some(&record.to_string())).await?;
+    site.wait_reason(bed, CONDITION, "Paused", WITHIN).await?;
+    bed.wait_until_idle(site, WITHIN).await?;
+    assert_eq!(admin.replacement().await?, record);
+    assert!(admin.run("status", 0).await?.contains("open     replace-disk: Paused"));
+    admin.run("cancel --yes", 0).await?;
+    admin.run("cancel --yes", 5).await.map(drop)
+}
+
+pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step(
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = admin(&bed).await?;
@@ -63,23 +81,32 @@ pub async fn a_replacement_that_is_killed_after_each_write_resumes_and_no_reques
     let erase = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
     admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {erase}")).await?;
 
-    // The member is named by its old Node, also after it has left it.
-    let command =
-        ["replace-disk", "-n", "objects", "site-a", "kn-2", "--to-node", "kn-5", "--yes", "--keep-waiting"];
-    let mut runs = killed_after_each_write(&bed, &command).await?;
-    println!("{}", runs.output);
-    runs.steps.dedup();
-    assert_eq!(
-        runs.steps,
-        ["Verify", "Hold", "SetAside", "NewDisks", "Release", "Replace", "Refill", "Done"]
-    );
-    // Two volumes, two deleted claims, the new claims, and the creation and deletion of the Pod.
-    assert_eq!((runs.calls.len(), runs.code), (7, Some(0)), "{:?}", runs.calls);
-    assert!(!runs.output.contains("error:"));
-    for volume in ["kn-2-first-data", "kn-2-first-metadata"] {
-        assert!(runs.output.contains(&format!("may be deleted: kubectl delete persistentvolume {volume}")));
-    }
+    an_earlier_replacement_stays_paused(&admin, &member, &identity).await?;
 
+    let stale = admin.apply_annotation(REQUEST, Some(&format!("{member}/{}", "ab".repeat(32)))).await;
+    assert!(stale.unwrap_err().to_string().contains("the current identity is"));
+    // The operator may not change the volume, so it does not even begin.
+    let request = format!("{member}/{identity} to-node=kn-5");
+    admin.apply_annotation(REQUEST, Some(&request)).await?;
+    let waits = site.wait_reason(&bed, CONDITION, "NeedsPermission", WITHIN).await?["message"].to_string();
+    assert!(waits.contains("kn-2-first-data") && waits.contains("diskReplacement.patchVolumes"), "{waits}");
+    assert!(admin.replacement().await?.is_null());
+    admin
+        .kubectl(&format!(
+            "patch persistentvolume kn-2-first-data --patch {}",
+            erase.replace("Delete", "Retain")
+        ))
+        .await?;
+
+    let steps = admin.kill_operator_at_each_step(CONDITION, "Completed").await?;
+    assert_eq!(steps, ["Verify", "Hold", "SetAside", "NewDisks", "Release", "Replace", "Refill", "Done"]);
+    admin.wait_for("replace-disk").await?;
+    admin.kept(&["kn-2-first-data", "kn-2-first-metadata"], "MayBeDeleted").await?;
+    // The result does not answer a request for something else, and a request that returns begins nothing.
+    admin.apply_annotation(REQUEST, Some(&format!("{request} pause"))).await?;
+    site.wait_reason(&bed, CONDITION, "Spent", WITHIN).await?;
+    admin.run("wait --for replace-disk", 5).await?;
+    admin.apply_annotation(REQUEST, None).await?;
     assert_eq!(site.claim_member(&bed, &member).await?.node, "kn-5");
     assert_ne!(site.identity(&bed, &member).await?, identity);
     assert_eq!(site.admin_get(&others[0], "GetClusterLayout").await?["version"], 2);
@@ -105,11 +132,11 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     run.prints("The new claims have no volumes yet").await?;
     run.interrupt()?;
     let output = run.ends(130).await?;
-    assert!(output.contains("To resume, run") && !output.contains("error:"), "{output}");
+    assert!(output.contains("The operator continues") && !output.contains("error:"), "{output}");
     assert!(admin.run("status", 0).await?.contains(&format!("replace-disk -n objects site-a {member}")));
     assert!(admin.run("replace-disk kn-1 --yes", 3).await?.contains("is not finished"));
     assert!(admin.run(&format!("replace-disk {member} --new all --yes"), 3).await?.contains("--new differs"));
-    assert!(admin.run(&format!("replace-disk {member} --timeout 10s"), 4).await?.contains("To resume"));
+    assert!(admin.run(&format!("replace-disk {member} --timeout 10s"), 4).await?.contains("add --cancel"));
     let layout = bed.disks.path("kn-3", &claims::path(FIRST, "metadata")).join("data_layout");
     assert!(layout.exists(), "Garage must still notice if its old data disk is not mounted");
 
@@ -122,11 +149,11 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     site.wait_up_within(&bed, WITHIN).await?;
 
     admin.start(&command)?.prints("The new claims have no volumes yet").await?;
-    let cancel =
-        killed_after_each_write(&bed, &["replace-disk", "-n", "objects", &member, "--cancel", "--yes"])
-            .await?;
-    println!("{}", cancel.output);
-    assert_eq!(cancel.steps.last().unwrap(), "none");
+    // A revert cancels it, but only an administrator may give the volume back.
+    let warning = admin.run(&format!("withdraw {REQUEST}"), 0).await?;
+    assert!(warning.contains("this cancels the replacement"), "{warning}");
+    site.wait_reason(&bed, CONDITION, "NeedsPermission", WITHIN).await?;
+    admin.run("cancel --yes", 0).await?;
     admin.wait_for("release").await?;
     assert_eq!(admin.volume_of(&claim).await?, "kn-3-first-data");
     assert_eq!(site.identity(&bed, &member).await?, identity);
@@ -156,7 +183,7 @@ pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed:
     run.prints("The new claims have no volumes yet").await?;
 
     // The Pod that waits is in a report, and is replaced so that the scheduler tries again.
-    let pod = format!("{member}-metadata-edit");
+    let pod = format!("{member}-disk-task");
     let uid = format!("get pod {pod} -o jsonpath={{.metadata.uid}}");
     let first = admin.kubectl(&uid).await?;
     let archive = bed.root.join("report.tar.gz").display().to_string();

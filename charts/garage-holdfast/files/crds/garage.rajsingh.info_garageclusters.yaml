@@ -2093,6 +2093,9 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              keptVolumes:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               layoutDiagnosis:
                 type: string
               layoutHistory:
@@ -2242,6 +2245,8 @@ spec:
                       type: string
                     type: array
                   requestToken:
+                    type: string
+                  target:
                     type: string
                 required:
                 - engine
@@ -3013,6 +3018,10 @@ spec:
                 properties:
                   completedReplacement:
                     type: string
+                  diskReplacements:
+                    items:
+                      type: string
+                    type: array
                   outOfService:
                     type: string
                   rebuilds:
@@ -7544,6 +7553,10 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              keptVolumes:
+                description: The PersistentVolumes whose claims a disk replacement has deleted, by name.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               layoutDiagnosis:
                 description: A one-sentence description of a problem with the layout.
                 type: string
@@ -7738,6 +7751,9 @@ spec:
                     type: array
                   requestToken:
                     description: The token of its request. Unset if it was withdrawn.
+                    type: string
+                  target:
+                    description: The engine, the storage classes and the sizes that it leads to. Unset if an earlier release began it, whose plugin took the steps.
                     type: string
                 required:
                 - engine
@@ -8727,6 +8743,11 @@ spec:
                   completedReplacement:
                     description: The last completed replacement, as `pool/kubernetes-node/old-id`.
                     type: string
+                  diskReplacements:
+                    description: The same for `replace-disk-request`, as `IDENTITY` or `IDENTITY/TOKEN`.
+                    items:
+                      type: string
+                    type: array
                   outOfService:
                     description: |-
                       The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or

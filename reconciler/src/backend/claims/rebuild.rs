@@ -23,6 +23,10 @@ pub(super) fn has_other_class(claim: &PersistentVolumeClaim, wanted: &ClaimSpec)
     wanted.storage_class_name.as_ref().is_some_and(|wanted| class(claim) != Some(wanted))
 }
 
+pub(crate) fn is_outdated_claim(claim: &PersistentVolumeClaim, wanted: &ClaimSpec) -> bool {
+    has_other_class(claim, wanted) || volumes::granted(claim).and_then(amount) > amount(wanted.size.as_str())
+}
+
 fn has_outdated_template(set: &StatefulSet, volume: &str, wanted: &ClaimSpec) -> bool {
     volumes::templates(set).filter(|template| template.name_any() == volume).any(|template| {
         class(template) != wanted.storage_class_name.as_ref()
@@ -52,10 +56,7 @@ pub(super) fn outdated(view: &KubernetesView, node: &GarageNode) -> OutdatedDisk
         let Some(wanted) = volume.managed() else { return false };
         let claim = view.claims.get(&volume.claim_name(&name)).filter(|claim| volumes::is_bound(claim));
         set.is_some_and(|set| has_outdated_template(set, &volume.name, wanted))
-            || claim.is_some_and(|claim| {
-                has_other_class(claim, wanted)
-                    || volumes::granted(claim).and_then(amount) > amount(wanted.size.as_str())
-            })
+            || claim.is_some_and(|claim| is_outdated_claim(claim, wanted))
     };
     if wanted.data.iter().any(is_outdated) {
         OutdatedDisks::Data

@@ -100,6 +100,15 @@ impl Metrics {
         }
     }
 
+    pub(super) fn operations(
+        &self,
+        namespace: &str,
+        cluster: &str,
+        open: Vec<holdfast_crds::operation::Activity>,
+    ) {
+        self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| site_metrics.operations = open);
+    }
+
     pub(super) fn health(&self, namespace: &str, cluster: &str, members: Members) {
         self.health.set(Cluster::new(namespace, cluster), members);
     }

@@ -42,6 +42,7 @@ mod read;
 mod rebuild_io;
 mod reconcile;
 mod removal_io;
+mod replace_disk_io;
 mod rollout_io;
 mod site_metrics;
 mod status_write;

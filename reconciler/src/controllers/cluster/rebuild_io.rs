@@ -1,4 +1,4 @@
-//! Adds the state of a rolling rebuild to the status write. The operator performs no action for it.
+//! Adds the state of a rolling rebuild to the status write. Its turns are the work of `replace_disk_io`.
 
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::status::Time;

@@ -15,7 +15,7 @@ use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
     Error, Shared, content_io, disk_check_io, disruption_io, factor_io, health_metrics, ledger_io,
-    maintenance_io, monitoring_io, rebuild_io, removal_io, rollout_io,
+    maintenance_io, monitoring_io, rebuild_io, removal_io, replace_disk_io, rollout_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -87,6 +87,16 @@ pub(super) async fn run(
     shared.metrics.health(&namespace, &name, members);
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
     let monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
+    let view = &observation.kubernetes;
+    // Without an evaluation, the parts lack the hold.
+    if let Some(next) =
+        decided.parts.applied_to(&live.cluster, &live.raw["status"], now).filter(|_| decided.is_evaluated)
+    {
+        shared.metrics.operations(&namespace, &name, operations::activities(&next, view));
+        let (parts, memory) = (&mut decided.parts, &mut memory.replace_disk);
+        decided.disk =
+            Box::pin(replace_disk_io::decide(shared, &next, view, parts, memory, Time::new(now))).await?;
+    }
     let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
     if let Some(why) = &observation.kubernetes.unread {
         // Only the budgets and the retention of claims were decided.
@@ -159,6 +169,7 @@ struct Decided {
     rollout: Option<rollout::RolloutDecision>,
     removal: maintenance::removal::Outcome,
     factor: factor::Decision,
+    disk: replace_disk_io::Decided,
     /// The contents of this reconcile's status write.
     parts: Parts,
     places: Places,
@@ -214,9 +225,7 @@ async fn decide(
     }
 
     let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
-    let restarted = live.cluster.renewed_member();
-    let context =
-        maintenance::removal::Context { service: next_service, restarted, timings: &settings.timings };
+    let context = maintenance::removal::Context { service: next_service, timings: &settings.timings };
     let removal = maintenance::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
@@ -238,10 +247,9 @@ async fn decide(
 
     // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
-        let verification = proof.redundancy.as_ref().and_then(|it| it.verification.as_ref());
         let awaiting_proof = operations::awaiting_proof(
             &live.cluster,
-            verification,
+            proof.redundancy.as_ref(),
             proof.condition.as_ref().map(|it| it.reason),
         );
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
@@ -260,8 +268,9 @@ async fn decide(
         }
         if let Some((step, what)) = disruption.as_mut().zip(awaiting_proof) {
             step.condition.message = format!(
-                "{}; evictions wait until the proof for {what} has completed, or you withdraw that request",
-                step.condition.message
+                "{}; evictions wait until the proof for {} has completed, or you cancel that",
+                step.condition.message,
+                what.word()
             );
         }
     }
@@ -304,6 +313,7 @@ async fn decide(
         rollout,
         removal,
         factor,
+        disk: replace_disk_io::Decided::default(),
         parts,
         places,
     })
@@ -346,6 +356,10 @@ async fn perform_actions(
     }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
+    if is_stored {
+        acted |=
+            Box::pin(replace_disk_io::act(shared, live, &decided.disk, &mut memory.replace_disk)).await?;
+    }
     ledger_io::write(shared, observation, &pools.ledger, memory).await?;
     Ok(acted || !pools.recovered.is_empty())
 }
@@ -356,7 +370,8 @@ impl Decided {
         let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
         let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
-        let within = |time: Duration| Next::Active(self.proof_due.map_or(time, |due| due.min(time)));
+        let due = self.proof_due.into_iter().chain(self.disk.wake_after).min();
+        let within = |time: Duration| Next::Active(due.map_or(time, |due| due.min(time)));
         if acted || !self.is_evaluated {
             within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
@@ -371,6 +386,7 @@ impl Decided {
         } else {
             let delays = [
                 self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),
+                self.disk.wake_after,
                 self.disruption.as_ref().and_then(|step| step.wake_after),
                 self.rollout.as_ref().and_then(|step| step.wake_after),
             ];

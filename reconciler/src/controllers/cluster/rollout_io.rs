@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::operation::{Kind as Operation, Start, Stored};
 use holdfast_crds::requests::Disruptive;
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::status::{NodeLocalService, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -23,7 +24,7 @@ use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
 use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, RolloutDecision};
 use crate::status::Parts;
-use crate::{disruption, load, maintenance, operations, proof, site};
+use crate::{disruption, load, operations, proof, site};
 
 /// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
 #[derive(Debug, Clone, Default)]
@@ -93,33 +94,17 @@ fn first(
     service: Option<&NodeLocalService>,
     proof: &proof::ProofDecision,
 ) -> Option<First> {
-    if let Some(change) = cluster.factor_change_under_way() {
-        return Some(First { what: change.describe(), is_under_way: true, waits_for: None });
-    }
-    if let Some(service) = service.filter(|service| service.is_under_way()) {
-        let returns = !service.is_hold() || service.phase == ServicePhase::Restoring;
-        return Some(First {
-            what: format!("{} is under maintenance", service.member()),
-            is_under_way: true,
-            waits_for: service.successor().or_else(|| service.pair()).filter(|_| returns),
-        });
-    }
-    if let Some(removal) = cluster.exclusive_removal() {
-        return Some(First {
-            what: format!("{} is being removed", removal.member),
-            is_under_way: true,
-            waits_for: None,
-        });
-    }
-    let asked = |what| First { what, is_under_way: false, waits_for: None };
-    if let Some(member) = maintenance::subject(cluster) {
-        return Some(asked(format!("a hold or a replacement is requested for {member}")));
-    }
-    if cluster.rebuild_under_way() {
-        return Some(asked("a rolling rebuild is under way and not paused".to_owned()));
-    }
-    let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
-    verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))
+    let mut stored = Stored::new(cluster, []);
+    (stored.service, stored.redundancy) = (service, proof.redundancy.as_ref());
+    let open = stored.activities();
+    let first = Start::of(Operation::Rollout).waits_for(&open)?;
+    let returning =
+        service.filter(|it| it.is_under_way() && !it.is_off() && cluster.factor_change_under_way().is_none());
+    Some(First {
+        what: first.what.clone(),
+        is_under_way: first.is_disruptive(),
+        waits_for: returning.and_then(|service| service.successor().or_else(|| service.pair())),
+    })
 }
 
 /// All storage nodes of the layout, if some are not members of this site. Another site may then run a rollout too.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_crds::conditions::ConditionStatus;
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::operation::{Activity, Kind};
 use holdfast_crds::rollout::MemberRollout;
 use holdfast_crds::snapshots::{SnapshotState, Snapshots};
 use holdfast_crds::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
@@ -40,6 +41,7 @@ pub(super) struct SiteMetrics {
     without_room: Option<i64>,
     /// By member.
     snapshots: BTreeMap<String, Snapshots>,
+    pub(super) operations: Vec<Activity>,
 }
 
 impl SiteMetrics {
@@ -110,6 +112,7 @@ impl Collector for Sites {
         per_site(&mut encoder, &sites)?;
         phases(&mut encoder, &sites)?;
         per_member(&mut encoder, &sites)?;
+        operations(&mut encoder, &sites)?;
 
         let mut metric = encoder.encode_descriptor(
             "storage_nodes",
@@ -277,6 +280,24 @@ fn per_member(
             {
                 metric.encode_family(&labels(site, [("member", member)]))?.encode_gauge(&value)?;
             }
+        }
+    }
+    Ok(())
+}
+
+fn operations(
+    encoder: &mut DescriptorEncoder<'_>,
+    sites: &BTreeMap<Cluster, SiteMetrics>,
+) -> std::fmt::Result {
+    let help =
+        "Last time that an open operation or one of its steps made progress, in seconds since the epoch";
+    let mut metric =
+        encoder.encode_descriptor("operation_progress_timestamp_seconds", help, None, MetricType::Gauge)?;
+    for (site, site_metrics) in sites {
+        for (it, at) in site_metrics.operations.iter().filter_map(|it| Some((it, it.progress_at?))) {
+            let (stage, parent) = (format!("{:?}", it.stage), it.parent.map_or("", Kind::word));
+            let labels = labels(site, [("operation", it.kind.word()), ("stage", &stage), ("parent", parent)]);
+            metric.encode_family(&labels)?.encode_gauge(&at.as_second())?;
         }
     }
     Ok(())

@@ -3,10 +3,11 @@
 use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::factor::FactorChange;
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::operation::{Kind, Start, Stored};
 use holdfast_crds::removal::fit::{self, Disk};
 use holdfast_crds::removal::{self, MemberRemoval, Removal};
-use holdfast_crds::rollout::RenewedMember;
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 use super::{Check, Facts, Proof, member};
@@ -20,8 +21,6 @@ use crate::proof::{self, Timings};
 pub(crate) struct Context<'a> {
     /// The hold or the replacement.
     pub(crate) service: Option<&'a NodeLocalService>,
-    /// The member that a rollout restarts.
-    pub(crate) restarted: Option<&'a RenewedMember>,
     /// The waiting times.
     pub(crate) timings: &'a Timings,
 }
@@ -68,10 +67,7 @@ pub(super) fn read<'a>(
         requested: own.is_some_and(|node| removal::is_requested(cluster, node)),
         acknowledged,
         allowed: allowed(input, current, &others),
-        idle: match cluster.member_rebuild().and_then(|rebuild| rebuild.current.as_ref()) {
-            Some(member) => Err(format!("the rebuild of {member} has not ended")),
-            None => idle(context, current, acknowledged.is_some() && acknowledged == current.node_id),
-        },
+        idle: idle(cluster, context, current, acknowledged.is_some() && acknowledged == current.node_id),
         free: busy.or(kubernetes.clock.map(str::to_owned)).map_or(Ok(()), Err),
         spares_a_dead_node: removal::needs_two_copies(cluster).map_or(Ok(()), Err),
         factor: fit::factor(cluster),
@@ -133,15 +129,8 @@ fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Chec
 }
 
 /// A dead member never returns from a hold or a restart, so those do not keep its own removal waiting.
-fn idle(context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Check {
-    let is_own = |member: String| is_acknowledged && member == current.member;
-    let is_open = |it: &&NodeLocalService| it.is_under_way() || it.phase == ServicePhase::Waiting;
-    if let Some(service) = context.service.filter(is_open)
-        && !(service.is_hold() && service.phase == ServicePhase::Restoring && is_own(service.member()))
-    {
-        let what = if service.is_hold() { "hold" } else { "replacement" };
-        return Err(format!("the {what} of {} has not ended", service.member()));
-    }
-    let restarted = context.restarted.filter(|it| !is_own(it.member()));
-    restarted.map_or(Ok(()), |it| Err(format!("a rollout is restarting {}", it.member())))
+fn idle(cluster: &GarageCluster, context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Check {
+    let mut stored = Stored::new(cluster, []);
+    stored.service = context.service;
+    Start::of_member(Kind::Removal, &current.member, is_acknowledged).may_begin(&stored.activities())
 }

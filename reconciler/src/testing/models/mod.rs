@@ -12,6 +12,7 @@
 //! | `sites` | `proof::step` of each site of a federation | no block repairs of two sites side by side but for one turn; every proof ends |
 //! | `hold` | `hold::step` on `status.nodeLocalService` | "safe" only while no process of the member runs; it becomes safe, and comes back |
 //! | `refill` | `refill::step` on `status.nodeLocalService` and the layout | never both identities in the layout, never neither; one apply of ours |
+//! | `replace_disk` | the request, the record and the claims of a disk replacement | no old volume is erased, no used one is started on; it ends or asks |
 //! | `rollouts` | `rollout::step` on `status.memberRollout` | never two members down at once, or lacking what was written; each gets the change |
 //! | rotation, in `certs/src/model.rs` | the stored state, its steps, the bundles, whether a certificate still fits | what is served is trusted at every moment; a rotation ends |
 //!
@@ -25,6 +26,7 @@
 mod hold;
 mod lease;
 mod refill;
+mod replace_disk;
 mod rollouts;
 mod sites;
 mod turns;

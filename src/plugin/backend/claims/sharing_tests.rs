@@ -7,14 +7,29 @@ use holdfast_crds::names::label;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-use super::kept::Record;
-use super::tests::{at, condition, site};
-use crate::cluster::Cluster;
+use super::kept;
+use crate::cluster::{Cluster, Site};
+use crate::fixtures::{cluster, member};
 use crate::report::report;
 
 const FREE: &str = "MayBeDeleted";
 const SHARED: &str = "SharesStorage";
 const UNKNOWN: &str = "MayShareStorage";
+
+fn at(minute: u8) -> String {
+    format!("2026-01-02T03:{minute:02}:00Z")
+}
+
+fn condition(kind: &str, status: &str, reason: &str) -> Value {
+    json!([{"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at(0)}])
+}
+
+/// A site with one member on claims.
+fn site(annotations: &Value, status: &Value) -> Site {
+    let mut node = member(1);
+    node.spec = serde_json::from_value(json!({"clusterRef": {"name": "site-a"}, "zone": "z"})).unwrap();
+    Site::new(cluster(annotations, status), vec![node])
+}
 
 fn bound(source: Value) -> Value {
     let mut spec = source;
@@ -23,16 +38,8 @@ fn bound(source: Value) -> Value {
 }
 
 fn kept(name: &str, source: Value, replaced: u8) -> Value {
-    let record = Record {
-        site: "objects/site-a".to_owned(),
-        member: "site-a-storage-1".to_owned(),
-        claim: "data".to_owned(),
-        claim_uid: "c-1".to_owned(),
-        replaced_at: at(replaced),
-        one_copy: false,
-        successor: None,
-    };
-    let mut volume = json!({"metadata": record.patch()["metadata"], "status": {"phase": "Released"}});
+    let record = json!({"site": "objects/site-a", "member": "site-a-storage-1", "claim": "data", "claimUid": "c-1", "replacedAt": at(replaced)});
+    let mut volume = json!({"metadata": kept::patch(&serde_json::from_value(record).unwrap())["metadata"], "status": {"phase": "Released"}});
     volume["spec"] = source;
     volume["metadata"]["name"] = json!(name);
     volume["spec"]["claimRef"] = json!({"uid": "c-1"});

@@ -6,12 +6,17 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::replace_disk::{Selection, Swap};
+use holdfast_reconciler::client::ErrorKind;
+use holdfast_reconciler::replace_disk::backend::disk::swap;
+use holdfast_reconciler::replace_disk::helper_pod::{self, Helper};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::helper_pod::spec::tests::helper;
-use crate::helper_pod::tests::Program;
+use crate::cluster::Site;
+use crate::helper_pod::tests::{Program, helper};
 use crate::report::tests::{cluster, member, service};
 
 const META: &str = "/srv/meta";
@@ -204,7 +209,7 @@ fn the_system_disk_is_allowed_only_for_the_directory_that_is_named() {
     }
     let site = site_in("OutOfService", &pool(META, DATA));
     let failure = text(&site, "kn-2", New::All, &["/srv".to_owned()], None).unwrap_err();
-    assert!(failure.code == code::USAGE && failure.what.contains("/srv/meta, /srv/data"), "{failure:?}");
+    assert!(failure.kind == ErrorKind::Usage && failure.what.contains("/srv/meta, /srv/data"), "{failure:?}");
 }
 
 #[test]
@@ -306,7 +311,10 @@ fn new_directories_belong_to_the_user_that_garage_runs_as() {
 fn no_script_is_printed_for_a_member_that_may_run() {
     let printed = |site: &Site, member| text(site, member, New::All, &[], None);
     let failure = printed(&site_in("Terminating", &pool(META, DATA)), "kn-2").unwrap_err();
-    assert_eq!((failure.code, failure.what.contains("hold -n objects site-a fast/kn-2")), (code::ACT, true));
+    assert_eq!(
+        (failure.kind, failure.what.contains("hold -n objects site-a fast/kn-2")),
+        (ErrorKind::Refused, true)
+    );
     let mut site = site_in("OutOfService", &pool(META, DATA));
     assert!(printed(&site, "kn-2").is_ok());
     assert!(printed(&site, "kn-1").is_err(), "another one is out");
@@ -335,14 +343,7 @@ fn the_job_has_a_deadline_and_goes_through_the_scheduler() {
 fn a_data_disk_that_garage_has_used_is_not_taken_for_a_new_one() {
     let (site, member) =
         (site_in("OutOfService", &pool(META, DATA)), MemberName::in_pool("fast", "kn-2").unwrap());
-    let new = crate::backend::claims::Selection::Data;
-    let data = crate::backend::swap::Swap {
-        member: &member,
-        new: &new,
-        to_node: None,
-        on_system_disk: &[],
-        in_place: None,
-    };
+    let data = Swap::new(&member, &Selection::Data);
     for image in ["busybox", ""] {
         let job = helper_pod::spec::job(
             "objects",

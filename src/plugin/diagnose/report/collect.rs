@@ -217,7 +217,7 @@ impl Collector<'_> {
         let helpers: BTreeSet<String> = self
             .mentioned(|it| vec![text(it, "/metadata/name")])
             .iter()
-            .map(|member| crate::helper_pod::name(member))
+            .flat_map(|member| crate::helper_pod::names(member))
             .collect();
         let belongs = |object: &Value| {
             object["metadata"]["labels"][label::CLUSTER] == name
@@ -262,7 +262,7 @@ impl Collector<'_> {
             let mut sites = self.api.sites(Some(name), false).await?;
             Box::pin(Checker::new(self.api, None).annotate(&mut sites)).await;
             self.api.add_kept_volumes(&mut sites).await;
-            crate::table::show(&sites, None, true, Style::PLAIN, Timestamp::now())
+            crate::table::show(&sites, &[], None, true, Style::PLAIN, Timestamp::now())
         };
         if let Some(shown) = self.or_omit("status.txt", Box::pin(shown).await) {
             self.add_text("status.txt", shown);

@@ -23,6 +23,7 @@ mod nodes;
 pub(super) mod operations;
 mod operator;
 pub(super) mod rebuild;
+pub(super) mod replace_disk;
 mod returns;
 mod site;
 mod trust;

@@ -13,6 +13,7 @@ pub(super) const ALL: &[Action] = &[
     action!("hold", any, hold),
     action!("release", any, release),
     action!("replace-disk", any, replace_disk),
+    action!("request-disk", rebuild::fits, super::replace_disk::request),
     action!("existing-claim", claims, existing_claim),
     action!("remove", four, remove),
     action!("remove-lost", four, remove_lost),

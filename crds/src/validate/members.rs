@@ -1,0 +1,142 @@
+//! V4, V5 and V8: the member that a request names.
+
+use super::about::{Refused, declared};
+use super::edit::Edit;
+use super::view::ClusterView;
+use super::{Fact, Lookup, Member, Rule, claim_members};
+use crate::ids::{MemberName, MemberRef, Quoted};
+use crate::requests::ReplaceRequest;
+
+/// V8.
+pub(super) fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
+    let fact = if cluster.connect_to {
+        "spec.connectTo is set, so the storage belongs to another GarageCluster; set the annotation there"
+    } else if !cluster.storage {
+        "there is no storage tier; set the annotation on the GarageCluster that has the member"
+    } else if cluster.follower {
+        "spec.layoutManagement.siteRole is Follower, so the site is federated; see 'What is not supported' in the manual"
+    } else if cluster.remote_clusters {
+        "spec.remoteClusters is not empty, so the site is federated; see 'What is not supported' in the manual"
+    } else if cluster.other_sites {
+        "status.redundancy.coordination shows storage roles of other sites, so the site is federated; see 'What is not \
+         supported' in the manual"
+    } else {
+        return Ok(());
+    };
+    Err(edit.about().refuse(
+        Rule::V8,
+        format_args!("{} cannot be set to {}: {fact}", edit.key, Quoted(edit.new.unwrap_or_default())),
+    ))
+}
+
+/// V4.
+pub(super) fn known_member<'l>(
+    new: &ClusterView<'_>,
+    edit: Edit<'_>,
+    member: &MemberName,
+    lookup: &'l Lookup,
+) -> Result<&'l Member, Refused> {
+    let (pool, node) = match member.typed() {
+        MemberRef::Pool { pool, node } => (pool.as_str(), node.as_str()),
+        MemberRef::Claims { garage_node } => return claim_members::known(edit, garage_node, lookup),
+    };
+    let shown = Quoted(edit.new.unwrap_or_default());
+    if !new.pools.iter().any(|p| p == pool) {
+        return Err(edit.about().refuse(
+            Rule::V4,
+            format_args!(
+                "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {}",
+                edit.key,
+                Quoted(pool),
+                declared(
+                    new.pools.iter().map(|p| &**p),
+                    "use one of the declared pools:",
+                    "no pool is declared, so declare it first"
+                ),
+            ),
+        ));
+    }
+    let members = match &lookup.members {
+        Fact::Known(members) => members,
+        Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
+    };
+    let in_pool = || members.iter().filter(|m| m.pool == pool);
+    in_pool().find(|m| m.kubernetes_node == node).ok_or_else(|| {
+        edit.about().refuse(
+            Rule::V4,
+            format_args!(
+                "{}: {shown} names Kubernetes Node {}, which has no GarageNode in pool {}; {}",
+                edit.key,
+                Quoted(node),
+                Quoted(pool),
+                declared(
+                    in_pool().map(|m| &*m.kubernetes_node),
+                    "use one of its Nodes:",
+                    "the pool has no members yet, so wait for them"
+                ),
+            ),
+        )
+    })
+}
+
+/// V4: the GarageNode of a lost machine may have been deleted too. Then no member has the identity, and the reconciler checks
+/// whether the layout assigns it to the named member. If another member has the identity, the Node name is mistyped.
+pub(super) fn may_be_deleted_member(
+    new: &ClusterView<'_>,
+    request: &ReplaceRequest,
+    lookup: &Lookup,
+) -> bool {
+    let Fact::Known(members) = &lookup.members else { return false };
+    let (pool, node) = request.pair.key();
+    let old = request.old_node_id.to_string();
+    let has_it =
+        |m: &Member| [&m.node_id, &m.pin].into_iter().flatten().any(|id| id.eq_ignore_ascii_case(&old));
+    let mut in_pool = members.iter().filter(|m| m.pool == pool).peekable();
+    new.pools.iter().any(|declared| declared == pool)
+        && in_pool.peek().is_some()
+        && in_pool.all(|m| m.kubernetes_node != node)
+        && !members.iter().any(has_it)
+}
+
+/// V5: `status.nodeId`, and the pin where set.
+pub(super) fn exact_identity(
+    request: &ReplaceRequest,
+    member: &Member,
+    edit: Edit<'_>,
+) -> Result<(), Refused> {
+    let asked = request.old_node_id;
+    let short =
+        |id: &str| id.parse::<crate::ids::NodeId>().map_or_else(|_| Quoted(id).to_string(), |id| id.short());
+    let is_asked = |id: &str| id.eq_ignore_ascii_case(&asked.to_string());
+    let refuse = |fact: std::fmt::Arguments<'_>| {
+        Err(edit.about().refuse(
+            Rule::V5,
+            format_args!(
+                "{}: {} cannot be replaced as identity {} because {fact}",
+                edit.key,
+                Quoted(&request.pair.to_string()),
+                asked.short()
+            ),
+        ))
+    };
+    match (member.node_id.as_deref(), member.pin.as_deref()) {
+        (Some(id), None) if is_asked(id) => Ok(()),
+        (Some(id), Some(pin)) if is_asked(id) && is_asked(pin) => Ok(()),
+        (None, pin) => refuse(format_args!(
+            "its GarageNode's status.nodeId is empty{}; wait until it is set",
+            pin.map_or_else(String::new, |p| format!(" (its recovery pin is {})", short(p))),
+        )),
+        (Some(id), Some(pin)) if !id.eq_ignore_ascii_case(pin) => refuse(format_args!(
+            "its GarageNode's status.nodeId is {} but its recovery pin is {}; wait until they agree",
+            short(id),
+            short(pin),
+        )),
+        (Some(id), _) => refuse(format_args!(
+            "the current identity is {}. If this is an old request, remove it from the manifest. Only if that identity's disk \
+             was wiped, use \"{}/{}\"",
+            short(id),
+            request.pair,
+            if id.len() == 64 { id } else { "ID" },
+        )),
+    }
+}

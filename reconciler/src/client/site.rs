@@ -1,0 +1,102 @@
+//! The objects of one site, as a client has read them.
+
+use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
+use holdfast_crds::ids::MemberName;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::operation::{Activity, Stored};
+use holdfast_crds::status::Verification;
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::api::ObjectMeta;
+
+use super::machines::Machines;
+use super::notice::Notice;
+
+/// A GarageCluster with the GarageNodes of its namespace.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Site {
+    /// The cluster.
+    pub cluster: GarageCluster,
+    /// GarageNodes; perhaps of other clusters too.
+    pub nodes: Vec<GarageNode>,
+    /// Notices to show before its status, the most important first.
+    pub notices: Vec<Notice>,
+    /// Its Pods and Nodes. They are read only together with the notices.
+    pub machines: Machines,
+    /// The volumes, or why they cannot be listed. Only `status` reads them.
+    pub volumes: Result<Inventory, String>,
+}
+
+impl Site {
+    /// From its objects.
+    pub fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
+        Self {
+            cluster,
+            nodes,
+            notices: Vec::new(),
+            machines: Machines::default(),
+            volumes: Ok(Inventory::EMPTY),
+        }
+    }
+
+    /// Its namespace.
+    pub fn namespace(&self) -> &str {
+        self.cluster.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// `namespace/name`.
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.namespace(), self.cluster.metadata.name.as_deref().unwrap_or_default())
+    }
+
+    /// How to name it on a command line.
+    pub fn arguments(&self) -> String {
+        format!(" -n {} {}", self.namespace(), self.cluster.metadata.name.as_deref().unwrap_or_default())
+    }
+
+    /// The record of its current or last proof.
+    pub fn verification(&self) -> Option<&Verification> {
+        self.cluster.verification()
+    }
+
+    /// Whether the condition of its hold has this reason.
+    pub fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
+        let condition = self
+            .cluster
+            .status
+            .as_ref()
+            .and_then(|it| it.condition(ConditionType::NodeLocalOutOfService.as_str()));
+        condition.is_some_and(|condition| condition.reason == reason.as_str())
+    }
+
+    /// The GarageNode of a member.
+    pub fn record_of(&self, member: &MemberName) -> Option<&GarageNode> {
+        self.members().find(|node| node.member().as_ref() == Some(member))
+    }
+
+    /// Its operations that have not ended.
+    pub fn activities(&self) -> Vec<Activity> {
+        Stored::new(&self.cluster, self.members()).activities()
+    }
+
+    /// Its own GarageNodes.
+    pub fn members(&self) -> impl Iterator<Item = &GarageNode> {
+        let name = self.cluster.metadata.name.as_deref().unwrap_or_default();
+        self.nodes.iter().filter(move |n| n.belongs_to(name))
+    }
+}
+
+/// What `status` reads to decide about kept volumes.
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    /// All PersistentVolumes. Empty if none of the sites that are shown has a kept one.
+    pub volumes: Vec<PersistentVolume>,
+    /// All Nodes, or why they are not known.
+    pub nodes: Result<Vec<ObjectMeta>, String>,
+}
+
+impl Inventory {
+    /// Of a site without kept volumes.
+    pub const EMPTY: Self = Self { volumes: Vec::new(), nodes: Ok(Vec::new()) };
+}

@@ -1,0 +1,157 @@
+//! Reads the workload and the claims of a member on claims.
+
+use holdfast_crds::claims::{Volume, Volumes};
+use holdfast_crds::ids::MemberName;
+use holdfast_crds::replace_disk::{METADATA, Selection};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use kube::ResourceExt as _;
+
+use super::kept;
+use super::plan::{self, Found, Mounted, Stopped};
+use crate::client::{Api, Error, Site};
+use crate::replace_disk::Action;
+
+/// A member on claims, as the API server has it now.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its name.
+    pub name: MemberName,
+    /// Its StatefulSet.
+    pub workload: StatefulSet,
+    /// Its claims.
+    pub mounted: Vec<Mounted>,
+    /// What belongs to each of them.
+    pub(crate) found: Vec<Found>,
+    /// In a cancellation, the volumes that it had.
+    pub(crate) old: Vec<PersistentVolume>,
+    /// The UID of its GarageNode, and the volumes that this declares.
+    pub(crate) declared: Option<(String, Volumes)>,
+    pub(crate) has_pod: bool,
+    pub(crate) node_exists: bool,
+}
+
+impl Member {
+    /// Reads it.
+    pub async fn read(api: &Api, site: &Site, member: &MemberName) -> Result<Self, Error> {
+        let Some(name) = member.garage_node() else {
+            let what = format!(
+                "{member} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {member} --new all` \
+                 (or --new data)",
+                site.arguments()
+            );
+            return Err(Error::usage(what));
+        };
+        let workload: StatefulSet = api.get(name).await?.ok_or_else(|| {
+            Error::failed(format!(
+                "{member} has no StatefulSet; `kubectl holdfast status{}` says why",
+                site.arguments()
+            ))
+        })?;
+        let has_pod = api.get::<Pod>(&format!("{name}-0")).await?.is_some();
+        let last_node = site.cluster.service().map(|service| service.kubernetes_node.as_str());
+        let node_exists = match last_node.filter(|node| !node.is_empty()) {
+            Some(node) => api.node(node).await?.is_some(),
+            None => false,
+        };
+        let record = site.members().find(|node| node.name_any() == name);
+        let declared = record.and_then(|node| {
+            Some((node.uid().unwrap_or_default(), Volumes::of_node(node.spec.storage.as_ref()).ok()?))
+        });
+        let mounted = plan::mounted(&workload, declared.as_ref().map(|(_, volumes)| volumes));
+        let mut found = Vec::new();
+        for one in &mounted {
+            found.push(Box::pin(find(api, site, one)).await?);
+        }
+        Ok(Self {
+            name: member.clone(),
+            workload,
+            mounted,
+            found,
+            old: Vec::new(),
+            declared,
+            has_pod,
+            node_exists,
+        })
+    }
+
+    /// What shows that it is stopped.
+    pub const fn stopped<'a>(&'a self, site: &'a Site) -> Stopped<'a> {
+        Stopped { site, workload: &self.workload, has_pod: self.has_pod, node_exists: self.node_exists }
+    }
+
+    /// U4: whether its StatefulSet still has the claim templates from before a rebuild. It can be recreated only during the hold.
+    pub fn awaits_new_templates(&self, site: &Site) -> bool {
+        let mut declared = self.declared.iter();
+        declared
+            .any(|(_, volumes)| crate::backend::awaits_new_templates(&site.cluster, &self.workload, volumes))
+    }
+
+    /// Whether it uses one of its volumes again if these are replaced.
+    pub fn keeps_some(&self, replaced: Option<&Selection>) -> bool {
+        self.mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)))
+    }
+
+    /// These of its claims.
+    pub fn selected<'a>(&'a self, new: &'a Selection) -> impl Iterator<Item = (&'a Mounted, &'a Found)> {
+        self.mounted.iter().zip(&self.found).filter(|(one, _)| new.includes(&one.volume))
+    }
+
+    /// Its metadata claim.
+    pub fn metadata(&self) -> Option<(&Mounted, &Found)> {
+        self.mounted.iter().zip(&self.found).find(|(one, _)| one.volume == METADATA)
+    }
+
+    /// H31: gives the volumes of these claims the reclaim policy `Retain`, unless they have it.
+    pub fn retain(&self, new: &Selection) -> Vec<Action> {
+        let volumes = self.selected(new).filter_map(|(_, found)| found.volume.as_ref());
+        volumes
+            .filter(|volume| !kept::is_retained(volume))
+            .map(|volume| Action::Retain(volume.name_any()))
+            .collect()
+    }
+
+    /// U4: whether the claim of a volume has another class than this, or is larger.
+    pub fn is_outdated(&self, volume: &Volume) -> bool {
+        let found = self.mounted.iter().zip(&self.found).find(|(one, _)| one.volume == volume.name);
+        let claim = found.and_then(|(_, found)| found.claim.as_ref());
+        claim
+            .zip(volume.managed())
+            .is_some_and(|(claim, wanted)| crate::backend::is_outdated_claim(claim, wanted))
+    }
+
+    pub(crate) fn claim_uids(&self) -> Vec<Option<String>> {
+        self.found.iter().map(|found| found.claim.as_ref()?.uid()).collect()
+    }
+
+    /// The empty claim that takes the place of a deleted one: what the operator would create, or else the recorded successor.
+    pub fn empty_claim(&self, mounted: &Mounted, found: &Found) -> Result<PersistentVolumeClaim, Error> {
+        let managed = self.declared.as_ref().filter(|_| !mounted.existing).and_then(|(uid, volumes)| {
+            let wanted = volumes.all().find(|volume| volume.name == mounted.volume)?.managed()?;
+            Some(crate::backend::empty_claim(&self.workload, uid, &mounted.claim, wanted))
+        });
+        let Some(claim) = managed else {
+            return found.recorded.clone().ok_or_else(|| plan::not_created(mounted));
+        };
+        serde_json::from_value(claim)
+            .map_err(|error| Error::failed(format!("claim {} cannot be built: {error}", mounted.claim)))
+    }
+}
+
+/// Reads a claim and what belongs to it.
+async fn find(api: &Api, site: &Site, mounted: &Mounted) -> Result<Found, Error> {
+    let mut found = Found { claim: api.get(&mounted.claim).await?, ..Found::default() };
+    if let Some(name) = found.claim.as_ref().and_then(plan::volume_name) {
+        found.volume = api.volume(name).await?;
+    }
+    if found.claim.is_none() && mounted.existing {
+        let volumes = api.kept_volumes().await?;
+        let marks = volumes.iter().filter_map(|volume| kept::mark_of(volume, site));
+        let records = marks.chain(kept::listed(site).map(|(_, record)| record.clone()));
+        let last =
+            records.filter(|record| record.claim == mounted.claim).max_by_key(|record| record.replaced_at);
+        found.recorded = last.and_then(|record| record.successor);
+    }
+    Ok(found)
+}

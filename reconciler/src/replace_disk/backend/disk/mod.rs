@@ -1,0 +1,128 @@
+//! Prepares the disks of a held pool member, with a shell command for its Node or with a Pod.
+
+pub mod aside;
+mod job;
+pub mod swap;
+mod work;
+
+use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::ids::{MemberName, Quoted};
+use holdfast_crds::manifest::to_yaml;
+use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
+use holdfast_crds::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::v1beta2::NodeLocalPool;
+use k8s_openapi::api::apps::v1::DaemonSet;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use self::work::Work;
+pub use self::work::{on_metadata, require_unused};
+use super::Disk;
+use crate::client::Error;
+use crate::client::pending::is_hold_requested;
+use crate::client::request;
+use crate::client::{Api, Site};
+use crate::replace_disk::helper_pod::{self, Helper};
+
+/// What is new on the member's disks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum New {
+    /// The metadata disk and all data disks. The member gets a new identity
+    All,
+    /// Only a data disk. The member keeps its identity
+    Data,
+    /// Only the metadata database, which Garage restores from the other nodes. The member keeps its identity
+    Database,
+}
+
+/// What the Pods on the disks of a pool member are derived from. Without its DaemonSet, they have no settings to take.
+pub async fn helper(api: &Api, site: &Site, member: &MemberName, image: &str) -> Result<Helper, Error> {
+    let workload: Option<DaemonSet> =
+        api.get(&names::daemon_set_name(&site.cluster.name_any(), &member.pool)).await?;
+    let template = workload.and_then(|set| set.spec?.template.spec).unwrap_or_default();
+    Ok(Helper { template, image: image.to_owned() })
+}
+
+/// The command, or the manifest of a Job that does the same. `on_system_disk` lists the directories that need no disk of
+/// their own.
+pub fn text(
+    site: &Site,
+    member: &str,
+    new: New,
+    on_system_disk: &[String],
+    job: Option<&Helper>,
+) -> Result<String, Error> {
+    let member_name = request::member_named(site, member)?;
+    let (pool, layout) = held_disks(site, &member_name)?;
+    let work = Work::new(pool, &layout, new, on_system_disk);
+    check_directories(&work, &member_name, on_system_disk)?;
+    let Some(helper) = job else { return Ok(work.command()) };
+    Ok(to_yaml(&helper_pod::spec::job(site.namespace(), &job::spec(&id(site)?, &member_name, &work, helper))))
+}
+
+fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]) -> Result<(), Error> {
+    let paths: Vec<&str> = work.directories().map(|(directory, _)| directory.path.as_str()).collect();
+    if let Some(path) = paths.iter().find(|path| path.contains('\0')) {
+        return Err(Error::failed(format!(
+            "the directory {path:?} contains a NUL character; correct the pool's hostPath"
+        )));
+    }
+    if let Some(unknown) = on_system_disk.iter().find(|path| !paths.contains(&clean_path(path).as_str())) {
+        return Err(Error::usage(format!(
+            "--allow-system-disk {} is not a directory of pool {}; its directories are {}",
+            Quoted(unknown),
+            member.pool,
+            paths.join(", ")
+        )));
+    }
+    Ok(())
+}
+
+/// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
+pub fn access(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
+    is_out(site, member)?;
+    beside_no_garage(site, member, helper)
+}
+
+/// The same for a member that may still be running.
+fn beside_no_garage(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
+    let (pool, layout) = declared_disks(site, member)?;
+    let disk = |mount: &str, path: &str| Disk {
+        mount: mount.to_owned(),
+        source: json!({"hostPath": {"path": path, "type": "Directory"}}),
+    };
+    let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
+    disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
+    Ok((job::spec(&id(site)?, member, &Work::new(pool, &layout, New::Database, &[]), helper), disks))
+}
+
+fn id(site: &Site) -> Result<ClusterId, Error> {
+    site.cluster.id().ok_or_else(|| Error::failed(format!("{} has no UID", site.name())))
+}
+
+fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
+    is_out(site, member)?;
+    declared_disks(site, member)
+}
+
+fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
+    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == member.pool);
+    pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
+        .ok_or_else(|| Error::failed(format!("{} declares no disks for pool {}", site.name(), member.pool)))
+}
+
+/// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
+pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
+    let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(member));
+    if service.is_some_and(|service: &NodeLocalService| service.phase == ServicePhase::OutOfService)
+        && is_hold_requested(&site.cluster)
+    {
+        return Ok(());
+    }
+    Err(Error::refused(format!(
+        "do not change the disks yet: {member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
+             {member}` (with --unverified if the member is broken), then `kubectl holdfast wait{} --for hold`",
+        site.arguments(),
+        site.arguments()
+    )))
+}

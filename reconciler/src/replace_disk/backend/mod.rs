@@ -1,0 +1,191 @@
+//! What a replacement needs to know and to do for each kind of member. The steps themselves are the same for both.
+
+pub mod claims;
+pub mod disk;
+
+use holdfast_crds::ids::MemberRef;
+use holdfast_crds::names::annotation::cluster::REPLACE_DISK_IMAGE;
+use holdfast_crds::replace_disk::{Record, Step, Swap, VolumeOfClaim};
+use holdfast_crds::status::Time;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use serde_json::{Value, json};
+
+use self::claims::Member;
+use self::disk::aside;
+use super::helper_pod::Helper;
+use super::next::Next;
+use super::{Action, check};
+use crate::client::api::Permission;
+use crate::client::machines::Machine;
+use crate::client::{Api, Error, Site};
+
+/// The state of a member's disks.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Disks {
+    /// H30: whether the member is stopped well enough to replace them.
+    pub stopped: Result<(), String>,
+    /// The selected directories of a pool.
+    pub directories: Vec<String>,
+    /// The volumes that its selected claims are bound to.
+    pub volumes: VolumeOfClaim,
+    /// Gives those of them the reclaim policy `Retain` that lack it.
+    pub retain: Vec<Action>,
+    /// What is left to do until its old volumes are set aside or, in a cancellation, back. The error says why that is impossible.
+    pub rearrange: Result<Option<Next>, String>,
+    /// The new claims that do not exist yet.
+    pub missing: Vec<PersistentVolumeClaim>,
+    /// One of its claims is being deleted.
+    pub is_deleting: bool,
+    /// The Pod that must work on the disks, if one must.
+    pub pod: Option<Pod>,
+    /// What an administrator must do before that Pod can run.
+    pub before_check: Option<String>,
+    /// What to do about disks that fail the check.
+    pub if_refused: String,
+    /// What an administrator must do before the member starts.
+    pub before_release: Option<String>,
+}
+
+impl Default for Disks {
+    fn default() -> Self {
+        let unread = || "the member's disks were not read".to_owned();
+        Self {
+            stopped: Err(unread()),
+            directories: Vec::new(),
+            volumes: VolumeOfClaim::new(),
+            retain: Vec::new(),
+            rearrange: Ok(Some(Next::Attention(unread()))),
+            missing: Vec::new(),
+            is_deleting: false,
+            pod: None,
+            before_check: None,
+            if_refused: "Correct that".to_owned(),
+            before_release: None,
+        }
+    }
+}
+
+/// What the plan says about the disks.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Preview {
+    /// The old disks.
+    pub old: Vec<String>,
+    /// A provisioner would create the new volumes where it created the old ones, unless the disk is swapped in between.
+    pub may_get_same_disk: bool,
+    /// What is allowed but deserves notice.
+    pub warnings: Vec<String>,
+}
+
+/// A volume of Garage's Pod.
+pub struct Disk {
+    /// Where Garage sees it.
+    pub mount: String,
+    /// Its source, as in a Pod's `volumes`.
+    pub source: Value,
+}
+
+/// The objects behind a member's disks, as they were read.
+#[derive(Debug, Clone)]
+pub enum Objects {
+    /// What the Pods of a pool are derived from.
+    Pool(Box<Helper>),
+    /// A member on claims.
+    Claims(Box<Member>),
+}
+
+/// What the user of the plugin must be allowed to do, beyond reading and making requests.
+pub fn permissions(swap: &Swap<'_>) -> Vec<Permission> {
+    let mut all = vec![("create", "pods", true), ("delete", "pods", true)];
+    all.extend((!swap.is_tied_to_node()).then_some(("patch", "persistentvolumes", false)));
+    all
+}
+
+/// The image of the Pods that work on the disks; empty for the default.
+pub fn image<'a>(site: &'a Site, record: &'a Record) -> &'a str {
+    site.cluster.annotation(REPLACE_DISK_IMAGE).map_or(&record.image, str::trim)
+}
+
+impl Objects {
+    /// Reads those of the member of a replacement.
+    pub async fn read(api: &Api, site: &Site, record: &Record) -> Result<Self, Error> {
+        Ok(match record.member.typed() {
+            MemberRef::Pool { .. } => Self::Pool(Box::new(
+                Box::pin(disk::helper(api, site, &record.member, image(site, record))).await?,
+            )),
+            MemberRef::Claims { .. } => {
+                let mut member = Box::pin(Member::read(api, site, &record.member)).await?;
+                for name in record.old_volumes.values().filter(|_| record.step == Step::Cancel) {
+                    member.old.extend(Box::pin(api.volume(name)).await?);
+                }
+                Self::Claims(Box::new(member))
+            }
+        })
+    }
+
+    /// Names the old disks, and refuses a selection that the member does not have. The warnings are about `volumes`.
+    pub fn preview(
+        &self,
+        site: &Site,
+        swap: &Swap<'_>,
+        volumes: &[PersistentVolume],
+    ) -> Result<Preview, Error> {
+        match self {
+            Self::Pool(_) => disk::swap::preview(site, swap),
+            Self::Claims(member) => claims::fresh::preview(site, member, swap, volumes),
+        }
+    }
+
+    /// H31: gives the selected volumes the reclaim policy `Retain`.
+    pub fn retain(&self, swap: &Swap<'_>) -> Vec<Action> {
+        match self {
+            Self::Pool(_) => Vec::new(),
+            Self::Claims(member) => member.retain(swap.new),
+        }
+    }
+
+    /// The state of the disks. `machine` is the Node that had the old ones.
+    pub fn disks(&self, site: &Site, record: &Record, machine: Machine, now: Time) -> Result<Disks, Error> {
+        let (mut disks, claims) = match self {
+            Self::Pool(_) => (disk::swap::disks(site, &record.swap(), machine)?, Vec::new()),
+            Self::Claims(member) => (claims::fresh::disks(site, member, record, now), member.claim_uids()),
+        };
+        if let Some(spec) = self.task(site, record, machine)? {
+            let Record { started_at, step, step_since, to_node, on_system_disk, .. } = record;
+            let subject =
+                json!([started_at, step, step_since, to_node, on_system_disk, image(site, record), claims]);
+            disks.pod = Some(check::pod(site, &check::name(record), &spec, &subject)?);
+        }
+        Ok(disks)
+    }
+
+    /// H46: the spec of the Pod that checks that the new disks are empty and prepares them, or that moves metadata (U10).
+    pub fn task(&self, site: &Site, record: &Record, machine: Machine) -> Result<Option<Value>, Error> {
+        let swap = record.swap();
+        let direction =
+            if record.step == Step::Cancel { aside::Direction::Back } else { aside::Direction::Aside };
+        // Garage may already run on a Node that the pool selects.
+        if swap.successor().is_some_and(|successor| site.record_of(&successor).is_some()) {
+            return Ok(None);
+        }
+        Ok(Some(match (self, swap.in_place) {
+            (Self::Pool(helper), Some(identity)) => {
+                aside::pod(site, swap.member, identity, direction, helper)?
+            }
+            (Self::Pool(helper), None) => disk::swap::check(site, &swap, helper)?,
+            (Self::Claims(member), _) => {
+                let nodes = claims::fresh::nodes(site, &swap, machine);
+                claims::helper::check(&member.workload, &member.mounted, &swap, &nodes, image(site, record))
+            }
+        }))
+    }
+
+    /// H50: the object for the new disks that the API server would refuse, and why.
+    pub async fn refusal(&self, api: &Api, swap: &Swap<'_>) -> Option<String> {
+        match self {
+            Self::Pool(_) => None,
+            Self::Claims(member) => Box::pin(claims::fresh::refusal(api, member, swap.new)).await,
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! H45: the plan of a new replacement, and of a cancellation. Pure functions.
+
+use holdfast_crds::conditions::OutOfServiceReason;
+use holdfast_crds::ids::KubernetesNodeName;
+use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::operation::{Kind, Start};
+use holdfast_crds::placement;
+use holdfast_crds::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
+use holdfast_crds::status::{Phase, Time};
+use k8s_openapi::api::core::v1::Node;
+
+use super::backend::claims::kept::has_one_copy;
+use super::case::{self, Fault};
+use super::next::Consent;
+use super::requests;
+use crate::client::machines::Machine;
+use crate::client::pending::{Asked, pending};
+use crate::client::request::Plan;
+use crate::client::{Error, Site, content, verdict, writers};
+
+fn refuse<T>(what: String) -> Result<T, Error> {
+    Err(Error::refused(what))
+}
+
+/// The record of a new replacement. `machine` is the state of the member's Node.
+pub fn plan(
+    site: &Site,
+    request: &DiskRequest,
+    machine: Machine,
+    consent: Consent,
+    now: Time,
+) -> Result<Record, Error> {
+    let member = &request.member;
+    check_site(site, request)?;
+    let proof = site.verification().filter(|proof| proof.phase == Phase::Verified);
+    let mut record = Record::new(&site.cluster, request, now);
+    record.node = case::node_of(site, member).and_then(|node| node.parse().ok());
+    record.unverified = consent.unverified;
+    record.one_copy = has_one_copy(site);
+    record.proof_seconds = proof.and_then(|proof| Some(proof.verified_at?.seconds_since(proof.started_at?)));
+    let is_tied = record.swap().is_tied_to_node();
+    record.was_held = requests::is_held(site, &record);
+    let is_off = record.was_held && case::is_off(site, member);
+    let fault = Fault::of(site, member, machine).filter(|fault| !is_off || *fault == Fault::NodeDeleted);
+    let has_no_proof = case::hold_of(site, member).is_some_and(|hold| hold.unverified == Some(true))
+        || site.has_hold_reason(OutOfServiceReason::NotProven);
+    if record.one_copy && fault.is_none() && !consent.unverified {
+        return refuse(format!(
+            "{member} may have the only copy of the newest objects, because consistencyMode dangerous acknowledges a write after one \
+             copy. Set spec.replication.consistencyMode to consistent, release any hold, and run this command again when every member \
+             has restarted. If the disk cannot wait, add --unverified"
+        ));
+    }
+    record.unverified |= fault.is_some() || is_off && has_no_proof;
+    record.first = match fault {
+        // No member without a Node can be held, and none needs to be.
+        Some(Fault::NodeDeleted) if is_tied => Step::NewDisks,
+        Some(Fault::OtherIdentity) if consent.swapped && record.changes_identity() => Step::Replace,
+        _ if record.unverified || record.was_held => Step::Hold,
+        _ => Step::Verify,
+    };
+    record.step = record.first;
+    if consent.swapped && record.first != Step::Replace && !(record.pause && (is_off || fault.is_some())) {
+        return Err(swapped_too_early(&record));
+    }
+    record.swapped = consent.swapped;
+    Ok(record)
+}
+
+/// A swap that is confirmed in advance would start the member again as soon as it has stopped.
+pub fn swapped_too_early(record: &Record) -> Error {
+    let member = &record.member;
+    let what = if record.pause {
+        format!(
+            "--swapped confirms a swap that is done, but {member} is not out of service yet. Leave the flag out until the command asks"
+        )
+    } else {
+        format!(
+            "--swapped does not apply: {member} gets new claims, and the command does not wait for a swap unless you add --pause"
+        )
+    };
+    Error::usage(what)
+}
+
+/// What keeps any replacement from beginning.
+fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
+    let (member, arguments) = (&request.member, site.arguments());
+    match site.record_of(member).map(GarageNode::node_id) {
+        Some(Some(identity)) if identity == request.identity => {}
+        Some(Some(identity)) => {
+            return refuse(format!(
+                "{member} has the identity {identity}, and not {}, so this request is an old one",
+                request.identity.short()
+            ));
+        }
+        _ => {
+            return refuse(format!(
+                "{member} is not a member with an identity; `kubectl holdfast status{arguments}` lists the members"
+            ));
+        }
+    }
+    if let Some(why) = verdict::barred(site) {
+        return refuse(why);
+    }
+    if site.cluster.spec.is_suspended() {
+        return refuse(
+            "spec.maintenance.suspended is set, so the operator would not act; remove it first".to_owned(),
+        );
+    }
+    if pending(&site.cluster).iter().any(|it| it.request == Asked::Release) {
+        return refuse(
+            "the operator has not processed the release of the last hold yet; try again in a few seconds"
+                .to_owned(),
+        );
+    }
+    if let Some(why) = held_from_git(site) {
+        return refuse(why);
+    }
+    if let Some(other) = case::other_down(site, member) {
+        return refuse(format!(
+            "another member, {other}, is down or out of service, so the site needs {member}. If {other} has the failed disk, name that \
+             member instead. Otherwise bring it back first; `kubectl holdfast status{arguments}` says what is wrong"
+        ));
+    }
+    let name = member.to_string();
+    let start = Start::of_member(Kind::ReplaceDisk, &name, request.new.includes(METADATA));
+    start.may_begin(&site.activities()).map_err(Error::refused)
+}
+
+/// A hold that a GitOps tool applies would return after its release.
+pub fn held_from_git(site: &Site) -> Option<String> {
+    let (key, manager) = [key::OUT_OF_SERVICE, key::REPLACE_DISK]
+        .into_iter()
+        .find_map(|key| Some((key, writers::applied_by(&site.cluster, key)?)))?;
+    Some(format!(
+        "{manager:?} applies {key} from a manifest, so the operator cannot change it. Remove it from the manifest, or continue with the \
+         single steps in Git"
+    ))
+}
+
+/// Checks the flags of a plan against the Nodes. `target` is the Node that `--to-node` names, if that exists.
+pub fn check_nodes(
+    site: &Site,
+    record: &Record,
+    machine: Machine,
+    target: Option<&Node>,
+) -> Result<(), Error> {
+    let (swap, member) = (record.swap(), &record.member);
+    let usage = |what: String| Err(Error::usage(what));
+    if (machine == Machine::Deleted || record.to_node.is_some()) && record.new != Selection::All {
+        return usage(format!(
+            "{member} cannot keep one of its disks on another Node, so --new {} is not possible; use --new all",
+            record.new
+        ));
+    }
+    if !swap.is_tied_to_node() && !record.on_system_disk.is_empty() {
+        return usage(format!(
+            "--allow-system-disk applies only to a member of a pool, and {member} is on claims"
+        ));
+    }
+    let Some(name) = swap.to_node else {
+        if machine == Machine::Deleted && swap.is_tied_to_node() {
+            return refuse(format!(
+                "the Node of {member} no longer exists. Name the Node that takes its place with --to-node. If the new machine has the old \
+                 name, register it, give it the pool's labels, and run this command again"
+            ));
+        }
+        return Ok(());
+    };
+    let Some(target) = target else {
+        return Err(Error::failed(format!("--to-node {name}: there is no such Node")));
+    };
+    if Machine::of(Some(target)) != Machine::Ready
+        || target.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true))
+    {
+        return refuse(format!(
+            "--to-node {name}: that Node is not Ready, or is cordoned or out of service; fix that, or name another"
+        ));
+    }
+    if swap.is_tied_to_node() && record.node.as_ref().map(KubernetesNodeName::as_str) == Some(name) {
+        return usage(format!("--to-node {name}: {member} is on that Node already; leave the flag out"));
+    }
+    let occupied = placement::occupied_nodes(&site.cluster, site.members(), member);
+    occupied
+        .get(name)
+        .map_or(Ok(()), |other| refuse(format!("--to-node {name}: {}", placement::sharing(name, other))))
+}
+
+/// The write with which a replacement begins. A hold that admission would refuse is refused now, and not after the proof.
+pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Result<Plan, Error> {
+    let record = &record.with(|it| it.content = content);
+    let of_content = if content { with_content(site, record)? } else { None };
+    match record.first {
+        Step::Verify => {
+            requests::hold(site, record)?;
+            of_content.map_or_else(|| requests::verify(site, record, false, now), Ok)
+        }
+        Step::Hold if record.was_held && (!record.unverified || case::is_off(site, &record.member)) => {
+            Ok(requests::store(Some(record)))
+        }
+        Step::Hold => requests::hold(site, record),
+        Step::Replace => requests::replace(site, record),
+        _ => Ok(requests::store(Some(record))),
+    }
+}
+
+/// W9: the write of a request with `content`, which also stores the record. `None` if the copies are already being read, or
+/// were read during this replacement. The proof of content ends with a proof of redundancy, so no other is requested.
+pub fn with_content(site: &Site, record: &Record) -> Result<Option<Plan>, Error> {
+    let cluster = &site.cluster;
+    let scrubbed_at =
+        cluster.content_proof().filter(|_| !content::is_pending(cluster)).and_then(|it| it.scrubbed_at);
+    let is_done = cluster.content_token().is_some_and(|token| {
+        token == content::token(record.started_at.timestamp())
+            || scrubbed_at.map_or(record.step == Step::Verify, |at| at >= record.started_at)
+    });
+    if is_done || record.is_over(cluster) {
+        return Ok(None);
+    }
+    if record.step != Step::Verify {
+        return refuse(format!(
+            "--content reads the other copies while {} still runs, but it is down or its hold is already requested. Leave the flag out, \
+             keep the old disks, and run `kubectl holdfast verify{} --content` before you wipe them",
+            record.member,
+            site.arguments()
+        ));
+    }
+    requests::content(site, &record.with(|it| it.content = true)).map(Some)
+}
+
+/// The record with which a cancellation begins, and what that does.
+pub fn cancellation(site: &Site, record: &Record, now: Time) -> (Record, String) {
+    let member = &record.member;
+    // From now on the operator continues it, whoever began it.
+    let continued = record.with(|it| {
+        it.halted = None;
+        it.request.get_or_insert_with(|| {
+            site.cluster.rebuild_token().filter(|_| record.is_rebuild).unwrap_or_default().to_owned()
+        });
+    });
+    if record.step == Step::Cancel {
+        return (continued, format!("The cancellation of the replacement of {member} continues."));
+    }
+    let is_own_hold = (Step::Hold..=Step::NewDisks).contains(&record.step)
+        && record.halted.is_none()
+        && requests::is_held(site, record)
+        && is_same_hold(site, record);
+    let mut cancelled = continued.at(Step::Cancel, now);
+    let is_unconfirmed =
+        !record.old_volumes.is_empty() && site.has_hold_reason(OutOfServiceReason::TerminationUnconfirmed);
+    cancelled.old_volumes.retain(|_, _| is_own_hold && !is_unconfirmed);
+    cancelled.was_held =
+        !is_own_hold || is_unconfirmed || record.was_held && cancelled.old_volumes.is_empty();
+    let volumes: Vec<&str> = cancelled.old_volumes.values().map(String::as_str).collect();
+    let what = match (cancelled.was_held, record.step) {
+        (false, _) if !volumes.is_empty() => {
+            format!("{member} gets its old volumes back ({}), and starts on them.", volumes.join(", "))
+        }
+        (false, Step::NewDisks) if record.swap().in_place.is_some() => {
+            format!("{member} gets its old metadata back, and starts on it.")
+        }
+        (false, _) => format!(
+            "The hold of {member} ends, and it starts on the disks that it has now. Make sure that nobody works on them."
+        ),
+        (true, Step::Verify) => format!("{member} was not stopped, and the proof continues."),
+        (true, Step::Replace) if requests::withdraw(site, record).is_some() => format!(
+            "The request to replace the identity of {member} is withdrawn, so it runs on its new disks without a role. Keep the old ones."
+        ),
+        (true, Step::SetAside | Step::NewDisks) if is_own_hold && is_unconfirmed => format!(
+            "The hold of {member} stays, and its old volumes are not returned, because nothing confirms that Garage has exited on them. \
+             When you are sure of that, see 'Go back to an old volume' in the manual."
+        ),
+        (true, Step::Release | Step::Replace | Step::Refill) => {
+            format!(
+                "Nothing is undone, because {member} was already released on its new disks. Keep the old ones."
+            )
+        }
+        (true, _) => format!("Nothing is undone, and any hold of {member} stays."),
+    };
+    (cancelled, what)
+}
+
+/// Whether the member still has its identity, and is in the hold during which its disks are changed.
+pub fn is_same_hold(site: &Site, record: &Record) -> bool {
+    !has_another_identity(site, record)
+        && record.hold_started_at.is_none_or(|at| {
+            case::hold_of(site, &record.member).is_some_and(|hold| hold.started_at == Some(at))
+        })
+}
+
+/// Whether the member's GarageNode records another identity than the one with which the replacement began.
+pub fn has_another_identity(site: &Site, record: &Record) -> bool {
+    site.record_of(&record.member).and_then(GarageNode::node_id).is_some_and(|id| id != record.identity)
+}

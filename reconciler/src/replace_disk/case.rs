@@ -1,0 +1,89 @@
+//! H45: the state of the member whose disk is to be replaced. Pure functions.
+
+use holdfast_crds::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::ids::{MemberName, is_named_in};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::status::NodeLocalService;
+
+use crate::client::Site;
+use crate::client::machines::{Machine, has_other_identity};
+use crate::client::verdict::condition;
+
+/// Why no proof of the site can complete with a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// Its Node object does not exist.
+    NodeDeleted,
+    /// Its Node is not Ready, or is declared off.
+    NodeDown,
+    /// It runs on another disk than its own.
+    OtherIdentity,
+    /// Its Garage does not run, or its peers do not see it.
+    Down,
+    /// It runs, but fails requests.
+    Fails,
+}
+
+impl Fault {
+    /// What is wrong with a member whose Node is in this state.
+    pub fn of(site: &Site, member: &MemberName, machine: Machine) -> Option<Self> {
+        let node = site.record_of(member);
+        let fails = condition(&site.cluster, ConditionType::NodeLocalPoolsReady).is_some_and(|it| {
+            it.reason == PoolsReason::MemberFails.as_str()
+                && it.message.split("; ").next().is_some_and(|first| is_named_in(first, &member.to_string()))
+        });
+        match machine {
+            Machine::Deleted => Some(Self::NodeDeleted),
+            Machine::Down | Machine::DeclaredOff => Some(Self::NodeDown),
+            _ if !site.machines.runs(member) => Some(Self::Down),
+            _ if node.is_some_and(has_other_identity) => Some(Self::OtherIdentity),
+            _ if !node.is_some_and(is_connected) => Some(Self::Down),
+            _ => fails.then_some(Self::Fails),
+        }
+    }
+
+    /// As the end of a sentence about the member.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::NodeDeleted => "has lost its Node",
+            Self::NodeDown => "is on a Node that is down",
+            Self::OtherIdentity => "runs with another identity, so its own disk is not mounted",
+            Self::Down => "is down",
+            Self::Fails => "fails client requests",
+        }
+    }
+}
+
+/// Whether its peers see a member.
+pub fn is_connected(node: &GarageNode) -> bool {
+    node.status.as_ref().is_some_and(|status| status.connected)
+}
+
+/// The record of a hold of this member.
+pub fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
+    site.cluster.service().filter(|service| service.is_hold() && service.pair().as_ref() == Some(member))
+}
+
+/// Whether the operator is stopping the member, or has stopped it.
+pub fn is_off(site: &Site, member: &MemberName) -> bool {
+    hold_of(site, member).is_some_and(NodeLocalService::is_off)
+}
+
+/// The Node on which a member runs or last ran.
+pub fn node_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s str> {
+    let held_on =
+        hold_of(site, member).filter(|hold| hold.is_off()).map(|hold| hold.kubernetes_node.as_str());
+    held_on.filter(|node| !node.is_empty()).or_else(|| site.record_of(member)?.last_node())
+}
+
+/// Another member with a role that is down.
+pub fn other_down(site: &Site, member: &MemberName) -> Option<MemberName> {
+    site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout)).find_map(
+        |node| {
+            let other = node.member().filter(|other| other != member)?;
+            let machine =
+                node.last_node().map_or(Machine::Unknown, |name| Machine::of(site.machines.nodes.get(name)));
+            Fault::of(site, &other, machine).map(|_| other)
+        },
+    )
+}

@@ -1,0 +1,28 @@
+//! The whole replacement of a member's disks, with the requests and the checks of the single operations. Its rules are H44 to H51 in
+//! `docs/src/rules/hold.md`.
+//!
+//! [`standing`] says what is to be worked on, [`begin`] plans a new replacement, and [`next`] decides each step; all three are pure.
+//! [`decide`] reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.
+//!
+//! `kubectl holdfast` shares this module, to show the plan and to perform an [`Action`] that the operator is not permitted to. It is not
+//! meant for other programs.
+
+mod action;
+pub mod backend;
+pub mod begin;
+pub mod case;
+pub mod check;
+mod decision;
+pub mod helper_pod;
+pub mod next;
+pub mod requests;
+pub(crate) mod standing;
+#[cfg(test)]
+mod tests;
+pub mod text;
+pub mod trial;
+mod turn;
+
+pub use self::action::Action;
+pub(crate) use self::decision::has_work;
+pub use self::decision::{Decision, Work, decide};

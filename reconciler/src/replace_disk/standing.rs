@@ -1,0 +1,145 @@
+//! O4: what the request and the record of a site ask of the operator. Pure.
+
+use holdfast_crds::conditions::{Condition, ReplaceDiskReason as Reason};
+use holdfast_crds::names::annotation::cluster::REPLACE_DISK_REQUEST;
+use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::status::Time;
+
+use super::backend::claims::kept::ONE_COPY;
+use super::{begin, requests, text};
+use crate::client::Site;
+use crate::client::request::Plan;
+
+/// What is to be worked on.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Standing {
+    /// This replacement continues.
+    Open(Record),
+    /// Its record changes first, as the request says.
+    Write(Box<Plan>, Option<Record>),
+    /// This request has not begun.
+    Requested(DiskRequest),
+    /// A replacement is open, but the operator does not continue it.
+    Stuck(Condition<Reason>),
+    /// None is open. The condition reports on the request.
+    Idle(Option<Condition<Reason>>),
+}
+
+pub(crate) fn standing(site: &Site, now: Time) -> Standing {
+    let cluster = &site.cluster;
+    let record = match Record::of(cluster) {
+        Ok(record) => record,
+        Err(why) => return Standing::Stuck(Condition::no(Reason::Paused, why)),
+    };
+    let store = |record: Option<Record>| Standing::Write(Box::new(requests::store(record.as_ref())), record);
+    let (request, new) = (cluster.disk_request().and_then(Result::ok), cluster.new_disk_request());
+    match record {
+        Some(record) if record.request.is_none() && !record.is_over(cluster) => {
+            match new.filter(|request| record.is_adopted_by(request)) {
+                Some(request) => store(Some(record.with(|it| it.request = Some(request.key())))),
+                None => paused(site, &record),
+            }
+        }
+        Some(record) if record.request.is_some() && !matches!(record.step, Step::Done | Step::Cancelled) => {
+            let may_turn_back = record.step < Step::Release || record.halted.is_some();
+            if record.is_withdrawn(cluster) && may_turn_back {
+                return store(Some(begin::cancellation(site, &record, now).0));
+            }
+            if record.halted.is_some() {
+                return paused(site, &record);
+            }
+            match request.filter(|request| record.answers(request) && record.step != Step::Cancel) {
+                Some(request) => follow(site, record, &request),
+                None => Standing::Open(record),
+            }
+        }
+        _ if new.is_some() => new.map_or(Standing::Idle(None), Standing::Requested),
+        Some(record) if record.step == Step::Cancelled && !is_needed(site, &record, request.as_ref()) => {
+            store(None)
+        }
+        record => Standing::Idle(outcome(site, record.as_ref())),
+    }
+}
+
+/// Takes over the options of the request. Admission has refused those that can no longer be followed.
+fn follow(site: &Site, record: Record, request: &DiskRequest) -> Standing {
+    let Ok(amended) = record.amended(request) else { return Standing::Open(record) };
+    if request.content && !amended.content {
+        return match begin::with_content(site, &amended) {
+            Ok(plan) => Standing::Write(
+                Box::new(
+                    plan.unwrap_or_else(|| requests::store(Some(&amended.with(|it| it.content = true)))),
+                ),
+                Some(amended),
+            ),
+            Err(why) => Standing::Stuck(Condition::no(Reason::Blocked, why.what)),
+        };
+    }
+    if amended == record {
+        Standing::Open(record)
+    } else {
+        Standing::Write(Box::new(requests::store(Some(&amended))), Some(amended))
+    }
+}
+
+fn paused(site: &Site, record: &Record) -> Standing {
+    let resume =
+        record.resumption(site.namespace(), site.cluster.metadata.name.as_deref().unwrap_or_default());
+    let message = record.halted.clone().unwrap_or_else(|| {
+        format!(
+            "an earlier release began to replace {}, which is at {}. To let the operator continue it, run `{resume}`",
+            text::subject(record),
+            text::position(record)
+        )
+    });
+    Standing::Stuck(Condition::no(Reason::Paused, message))
+}
+
+/// Whether the record of a cancellation still says something: that its request is answered, or why its member stays stopped.
+fn is_needed(site: &Site, record: &Record, request: Option<&DiskRequest>) -> bool {
+    site.cluster.has_cancelled_turn()
+        || request.is_some_and(|request| record.answers(request))
+        || record.halted.is_some() && requests::is_held(site, record)
+}
+
+/// A result counts only for a request that asks for exactly what was done.
+fn outcome(site: &Site, record: Option<&Record>) -> Option<Condition<Reason>> {
+    if let Some(why) = record.and_then(|record| record.halted.clone()) {
+        return Some(Condition::no(Reason::Blocked, why));
+    }
+    let request = match site.cluster.disk_request()? {
+        Ok(request) => request,
+        Err(error) => {
+            return Some(Condition::no(Reason::Refused, format!("{REPLACE_DISK_REQUEST}: {error}")));
+        }
+    };
+    let again = "To request another replacement, use another token";
+    let Some(record) = record.filter(|record| record.answers(&request)) else {
+        let what = format!(
+            "this request was used before, or was in the manifest that created this GarageCluster, so no disk of {} is replaced",
+            request.member
+        );
+        return Some(Condition::no(Reason::Spent, format!("{what}. {again}")));
+    };
+    let subject = text::subject(record);
+    let done = format!(
+        "replaced {subject} (old identity {}), and verified redundancy at {}",
+        record.identity.short(),
+        record.step_since
+    );
+    Some(match record.difference(&request) {
+        _ if record.step == Step::Cancelled => {
+            Condition::no(Reason::Cancelled, format!("the replacement of {subject} is cancelled. {again}"))
+        }
+        Some(option) => Condition::no(
+            Reason::Spent,
+            format!(
+                "this token was used to replace {subject}, with another value of {option}, so nothing else is replaced. {again}"
+            ),
+        ),
+        None if record.one_copy => {
+            Condition::no(Reason::KeepOldDisks, format!("{done}. Keep the old disks {ONE_COPY}"))
+        }
+        None => Condition::yes(Reason::Completed, done),
+    })
+}

@@ -1,0 +1,60 @@
+//! The steps of a replacement in words.
+
+use holdfast_crds::conditions::ReplaceDiskReason as Reason;
+use holdfast_crds::replace_disk::{Question, Record, Selection, Step};
+
+/// In the message of `Replacing`, this separates the step from what it is waiting for.
+pub const DETAIL: &str = "; now: ";
+
+/// The reason with which the operator asks a question.
+pub const fn reason_of(question: Question) -> Reason {
+    match question {
+        Question::NodeIsOff => Reason::ConfirmNodeIsOff,
+        Question::Swapped => Reason::ConfirmSwapped,
+        _ => Reason::ConfirmUnverified,
+    }
+}
+
+/// `the data volume of MEMBER`.
+pub fn subject(record: &Record) -> String {
+    let (noun, member) = (record.swap().noun(), &record.member);
+    match &record.new {
+        Selection::All => format!("the {noun}s of {member}"),
+        new => format!("the {new} {noun} of {member}"),
+    }
+}
+
+/// What a step does.
+pub fn title(record: &Record, step: Step) -> String {
+    let swap = record.swap();
+    let place = swap.to_node.map(|node| format!(" on Node {node}")).unwrap_or_default();
+    match step {
+        Step::Verify => "Verify that every block is on every node".to_owned(),
+        Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
+        Step::Hold => "Take the member out of service".to_owned(),
+        Step::SetAside => "Delete its claims, and keep their volumes".to_owned(),
+        Step::NewDisks if swap.in_place.is_some() => "Move its metadata into a subdirectory".to_owned(),
+        Step::Release if swap.in_place.is_some() => "Start the member on empty metadata".to_owned(),
+        Step::NewDisks if swap.is_tied_to_node() => {
+            format!("Wait for you to mount the new disks{place}, and prepare them")
+        }
+        Step::NewDisks if record.pause => {
+            format!("Wait for you to swap the disks, then create empty volumes{place}")
+        }
+        Step::NewDisks => format!("Create new claims{place}, and check that their volumes are empty"),
+        Step::Release => format!("Start the member on the new {}s", swap.noun()),
+        Step::Replace => "Give its role to its new identity".to_owned(),
+        Step::Refill => "Refill the member, and verify redundancy".to_owned(),
+        Step::Done => "Done".to_owned(),
+        _ => "Cancel the replacement".to_owned(),
+    }
+}
+
+/// `step 2 of 7: TITLE`.
+pub fn position(record: &Record) -> String {
+    let (steps, title) = (record.steps(), title(record, record.step));
+    match steps.iter().position(|step| *step == record.step) {
+        Some(index) => format!("step {} of {}: {title}", index + 1, steps.len()),
+        None => title,
+    }
+}

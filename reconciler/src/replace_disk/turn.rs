@@ -1,0 +1,108 @@
+//! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof.
+
+use holdfast_crds::conditions::{ConditionType, RebuildReason};
+use holdfast_crds::rebuild::{MemberRebuild, Turn, wanted_volumes};
+use holdfast_crds::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
+use holdfast_crds::status::Time;
+
+use super::backend::claims::supply::Supply;
+use super::backend::claims::{Member, kept};
+use super::case::{self, Fault};
+use super::next::Consent;
+use super::{Action, begin};
+use crate::client::backend::has_claims;
+use crate::client::machines::Machine;
+use crate::client::verdict::{self, Verdict, condition};
+use crate::client::{Api, Error, Site, request};
+
+/// A proof that completed within this many seconds, such as the last one of the previous turn, is also the first of this one.
+const REUSED_FOR: i64 = 3600;
+
+/// What the rebuild of a site needs next.
+#[derive(Debug, PartialEq)]
+pub(super) enum Due<'s> {
+    Turn(&'s Turn),
+    LastProof,
+}
+
+/// The record of the rebuild that the operator is to continue.
+fn continued(site: &Site) -> Option<&MemberRebuild> {
+    let cluster = &site.cluster;
+    let token =
+        cluster.rebuild_token().filter(|_| !cluster.rebuild().is_paused && !cluster.has_cancelled_turn())?;
+    cluster
+        .member_rebuild()
+        .filter(|record| record.request_token.as_deref() == Some(token) && record.target.is_some())
+}
+
+pub(super) fn due(site: &Site) -> Option<Due<'_>> {
+    let record = continued(site)?;
+    let needs_proof = record.remaining.is_empty()
+        && [RebuildReason::Rebuilding, RebuildReason::Stalled]
+            .into_iter()
+            .any(|reason| has_reason(site, reason))
+        && matches!(verdict::redundancy(site), Verdict::Nothing(_));
+    record.next.as_ref().map(Due::Turn).or(needs_proof.then_some(Due::LastProof))
+}
+
+fn has_reason(site: &Site, reason: RebuildReason) -> bool {
+    condition(&site.cluster, ConditionType::MembersRebuilt).is_some_and(|it| it.reason == reason.as_str())
+}
+
+/// U7: why a turn whose member still runs does not continue.
+pub(super) fn refusal(site: &Site, record: &Record) -> Option<String> {
+    let is_refused =
+        record.is_rebuild && record.step == Step::Verify && has_reason(site, RebuildReason::Refused);
+    is_refused.then(|| "the rebuild is refused; see MembersRebuilt".to_owned())
+}
+
+fn selection(replaces_data: bool) -> Selection {
+    if replaces_data { Selection::All } else { Selection::One(METADATA.to_owned()) }
+}
+
+/// The record with which a turn begins, or why it cannot begin now.
+pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error> {
+    let member = request::member_named(site, &turn.member)?;
+    let machine = case::node_of(site, &member)
+        .map_or(Machine::Unknown, |name| Machine::of(site.machines.nodes.get(name)));
+    if let Some(fault) = Fault::of(site, &member, machine) {
+        let what = format!(
+            "{member} {}, and a rebuild stops no member without a proof; bring it back first",
+            fault.words()
+        );
+        return Err(Error::refused(what));
+    }
+    let mut request = DiskRequest::new(member, turn.node_id, String::new());
+    request.new = selection(turn.replaces_data);
+    let planned = begin::plan(site, &request, machine, Consent::default(), now)?;
+    if planned.was_held || planned.unverified {
+        return Err(Error::refused(format!("{} is held; release it first", planned.member)));
+    }
+    let is_recent = site.cluster.verified_at().is_some_and(|at| now.seconds_since(at) <= REUSED_FOR);
+    let first = if is_recent && kept::valid_proof(site).is_some() { Step::Hold } else { Step::Verify };
+    Ok(planned.with(|it| {
+        (it.is_rebuild, it.pause, it.first, it.step) = (true, false, first, first);
+        it.request = site.cluster.rebuild_token().map(str::to_owned);
+    }))
+}
+
+/// O5: checks that this turn's claims can get volumes, and returns what the volumes of all remaining turns need before the first.
+pub(super) async fn check_volumes(api: &Api, site: &Site, turn: &Turn) -> Result<Vec<Action>, Error> {
+    if let Some(wanted) = wanted_volumes(&site.cluster, request::find(site, &turn.member)?, None) {
+        let supply = Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? };
+        let stays = |why| Error::refused(format!("{} stays in service, because {why}", turn.member));
+        supply.has_volumes(&wanted, turn.replaces_data).map_err(stays)?;
+    }
+    let Some(record) = continued(site) else { return Ok(Vec::new()) };
+    let mut retain = Vec::new();
+    for node in site.members() {
+        let Some(member) =
+            node.member().filter(|it| has_claims(it) && record.remaining.contains(&it.to_string()))
+        else {
+            continue;
+        };
+        let replaces_data = node.node_id().is_some_and(|id| record.old_data_node_ids.contains(&id));
+        retain.extend(Box::pin(Member::read(api, site, &member)).await?.retain(&selection(replaces_data)));
+    }
+    Ok(retain)
+}
