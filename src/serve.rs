@@ -189,7 +189,8 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
         short_waits: args.unsafe_short_waits,
     };
     let metrics = cluster::Metrics::register(&mut registry);
-    let context = Context::new(client.clone(), leadership.clone(), metrics.actions())?;
+    let context = Context::new(client.clone(), leadership.clone(), metrics.actions())?
+        .watching(args.namespaces.clone());
     for namespace in namespaces(&args) {
         let run =
             cluster::run_in(context.clone(), namespace.map(str::to_owned), settings.clone(), metrics.clone());

@@ -17,6 +17,7 @@ use crate::rebuild::{self, MemberRebuild};
 use crate::removal::{self, MemberRemoval};
 use crate::replace_disk::KeptRecord;
 use crate::rollout::{self, MemberRollout};
+use crate::rpc_secret::{self, RpcSecretChange};
 use crate::running::RunningConfig;
 use crate::schema;
 use crate::status::{NodeLocalService, Redundancy, SpentRequests, Time};
@@ -139,6 +140,9 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::object")]
     pub kept_volumes: BTreeMap<String, KeptRecord>,
+    /// The current or last change of the RPC secret.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rpc_secret::read")]
+    pub rpc_secret_change: Option<RpcSecretChange>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,

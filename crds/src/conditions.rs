@@ -192,6 +192,8 @@ reasons! {
         MembersRebuilt,
         /// The requested replacement of a member's disks is complete.
         DiskReplaced,
+        /// The requested change of the RPC secret is complete.
+        RpcSecretChanged,
         /// A Pod still accepts an admin or metrics token that was changed (True = bad).
         OldTokenAccepted,
         /// A GarageBucket is near a quota, or has reached it (True = bad).
@@ -739,6 +741,25 @@ reasons! {
         /// False: members differ from the spec, and no rebuild is requested.
         Incomplete,
         /// False: the token has no effect.
+        Spent,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::RpcSecretChanged`].
+    #[non_exhaustive]
+    RpcSecretReason {
+        /// True: every member runs with the new secret.
+        Completed,
+        /// False: it has not begun, for a reason that may pass.
+        Waiting,
+        /// False: it has not begun, and an administrator must act.
+        Refused,
+        /// False: the Secret is replaced, or the members restart.
+        Changing,
+        /// False: it has begun, and an administrator must act.
+        Blocked,
+        /// False: the request has no effect.
         Spent,
     }
 }

@@ -148,6 +148,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::MembersRebuilt => {
             "The state of the rolling rebuild that `rebuild` requests. The condition is present while that annotation is set, or while the site is partly rebuilt. It never affects `Ready`."
         }
+        ConditionType::RpcSecretChanged => {
+            "The state of the change that `change-rpc-secret` requests. Its message names the token."
+        }
         ConditionType::DiskReplaced => {
             "The state of the disk replacement that `replace-disk-request` requests, or of a member's turn in a rolling rebuild. Its message names the member. It never affects `Ready`."
         }
@@ -686,6 +689,26 @@ table! {
             "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec."
             "Nothing.";
     }
+    RpcSecretChanged {
+        Completed True Good
+            "Every member runs with the new RPC secret, and no member accepts the old one."
+            "Nothing.";
+        Waiting False Working
+            "The change has not begun. It begins, with its downtime, as soon as what the message names has passed."
+            "Follow the message, or end it with `kubectl holdfast cancel`.";
+        Refused False Act
+            "The change has not begun. It begins, with its downtime, as soon as what the message names is resolved."
+            "Follow the message, or end it with `kubectl holdfast cancel`.";
+        Changing False Working
+            "The Secret gets its new value, and all members restart together."
+            "Wait. If a member does not start, see `NodeLocalPoolsReady`.";
+        Blocked False Act
+            "The change has begun and cannot continue. A member that restarts meanwhile cannot reach those that have not."
+            "Follow the message now.";
+        Spent False Good
+            "The token was used before, or was in the manifest that created the cluster, so it changes nothing."
+            "Nothing.";
+    }
     DiskReplaced {
         Completed True Good
             "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status` says whether the old volumes may be deleted now."
@@ -877,7 +900,7 @@ mod tests {
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FullyReplicatedReason,
         IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
         PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason,
-        RolloutReason, StatusPrunedReason, UnsupportedReason,
+        RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -914,6 +937,7 @@ mod tests {
             MemberRemoved: RemovalReason;
             MembersRebuilt: RebuildReason;
             DiskReplaced: ReplaceDiskReason;
+            RpcSecretChanged: RpcSecretReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
             ReplicationFactorRaised: FactorReason;
@@ -984,7 +1008,7 @@ mod tests {
 
     #[test]
     fn a_word_finds_a_reason_in_every_condition_that_has_it_or_all_of_a_condition() {
-        assert_eq!(find("refused").len(), 7);
+        assert_eq!(find("refused").len(), 8);
         assert!(find("fullyreplicated").len() > 10);
         assert!(find("nonsense").is_empty());
     }

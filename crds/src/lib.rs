@@ -34,6 +34,7 @@ pub mod removal;
 pub mod replace_disk;
 pub mod requests;
 pub mod rollout;
+pub mod rpc_secret;
 pub mod running;
 pub mod schedule;
 pub mod schema;

@@ -48,6 +48,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     ),
     (cluster::RPC_IDENTITY_SHA256, "hex", "Set by the operator: the fingerprint of the RPC secret in use."),
     (
+        cluster::RPC_IDENTITY_REPLACES,
+        "hex",
+        "Set by the operator, on the Secret with a changed RPC secret: the fingerprint of the previous one.",
+    ),
+    (
         cluster::RPC_IDENTITY_SOURCE,
         "`namespace/secret:key`",
         "Set by the operator: the source of the RPC secret.",

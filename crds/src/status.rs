@@ -219,6 +219,9 @@ pub struct SpentRequests {
     /// The same for `replace-disk-request`, as `IDENTITY` or `IDENTITY/TOKEN`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_replacements: Vec<String>,
+    /// The same for `change-rpc-secret`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rpc_secret_changes: Vec<String>,
 }
 
 impl SpentRequests {

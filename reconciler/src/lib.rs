@@ -73,6 +73,7 @@ mod rebuild;
 pub mod replace_disk;
 pub mod requeue;
 pub mod rollout;
+mod rpc_secret;
 pub mod site;
 mod spans;
 pub mod status;

@@ -7,6 +7,7 @@ use holdfast_crds::names::HostPathClaim;
 use holdfast_crds::operation::{Activity, ForProofs, Kind, Stored};
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::rollout::RenewalPhase;
+use holdfast_crds::rpc_secret::RpcSecretChange;
 use holdfast_crds::spec;
 use holdfast_crds::status::{NodeLocalService, Redundancy, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -92,6 +93,9 @@ pub(crate) fn conflicting_except_removal(view: &KubernetesView) -> Option<Busy> 
     }
     if let Some(renewed) = restarting_member(view) {
         return Some(stays(format!("a rollout is restarting {renewed}")));
+    }
+    if cluster.rpc_secret_change().is_some_and(RpcSecretChange::is_exclusive) {
+        return Some(stays("the RPC secret is being changed".to_owned()));
     }
     if let Some(what) = cluster.external_layout_operation() {
         let moves_data = what != "status.storageRollout";

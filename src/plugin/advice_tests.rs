@@ -83,6 +83,7 @@ fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> Site {
             }
             annotations[key::VERIFY_CONTENT] = json!("one");
         }
+        "DiskReplaced" => annotations[key::REPLACE_DISK_REQUEST] = json!(format!("{name}/{}", id(2))),
         "MembersRebuilt" => annotations[key::REBUILD] = json!("one"),
         "MemberRemoved" => {
             let current = json!({"member": name, "garageNode": "n2", "phase": "Waiting", "since": "2026-01-02T03:00:00Z"});

@@ -2,7 +2,7 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
-use holdfast_crds::operation::{Activity, Kind};
+use holdfast_crds::operation::{Activity, Kind, Stage};
 use holdfast_crds::requests::RequestKind;
 
 use crate::cluster::{Cluster, Site};
@@ -59,7 +59,7 @@ fn choose(site: &Site, named: Option<Kind>) -> Result<Activity, Failure> {
 pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let cluster = arguments.of.site(api).await?;
     let site = Box::pin(api.site(&cluster)).await?;
-    let Activity { kind, member, what, .. } = choose(&site, arguments.operation)?;
+    let Activity { kind, stage, member, what, .. } = choose(&site, arguments.operation)?;
     let (member, dry_run) = (member.unwrap_or_default(), arguments.dry_run);
     let impossible = |why: &str| Err(Failure::with(code::ACT, format!("{what}, and {why}")));
     let request = match kind {
@@ -73,6 +73,10 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         Kind::Rebuild => Some(RequestKind::Rebuild),
         Kind::ContentProof => Some(RequestKind::VerifyContent),
         Kind::Factor => Some(RequestKind::RaiseFactor),
+        Kind::RpcSecret if stage == Stage::Requested => Some(RequestKind::ChangeRpcSecret),
+        Kind::RpcSecret => {
+            return impossible("the old secret is deleted, so it can only be finished; see RpcSecretChanged");
+        }
         Kind::Rollout if site.cluster.annotation(RESTART_AT).is_some() => Some(RequestKind::Restart),
         Kind::Rollout => {
             return impossible("it ends when the members have the spec; to turn back, revert the spec");

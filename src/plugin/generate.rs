@@ -108,7 +108,7 @@ mod tests {
         assert!(names(&[""]).len() > 6 && names(&[]).len() > 6);
         assert_eq!(
             names(&["wait", "--for", "re"]),
-            ["redundancy", "release", "replacement", "removal", "rebuild", "restart"]
+            ["redundancy", "release", "replacement", "removal", "replace-disk", "rebuild", "restart"]
         );
         assert_eq!(names(&["status", "-o", ""]), ["json", "yaml"]);
         assert_eq!(names(&["wait", "site-a", "--keep"]), ["--keep-waiting"]);

@@ -204,7 +204,10 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());
-        check("operation", &|w| serde_json::from_value::<ServiceOperation>(word(w)).is_ok());
+        check("operation", &|w| {
+            serde_json::from_value::<ServiceOperation>(word(w)).is_ok()
+                || holdfast_crds::operation::Kind::ALL.iter().any(|kind| kind.word() == w)
+        });
     }
     assert!(seen >= 10, "{seen}");
 }

@@ -318,7 +318,12 @@ fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_
             .filter(|d| d["kind"] == "ClusterRole")
             .flat_map(|d| d["rules"].as_array().unwrap())
             // Read occasionally, and never watched.
-            .filter(|rule| rule["resources"] != json!(["events"]))
+            .filter(|rule| {
+                ["events", "persistentvolumes", "storageclasses"]
+                    .iter()
+                    .all(|it| rule["resources"] != json!([it]))
+            })
+            .filter(|rule| rule["resources"] != json!(["garagekeys"]))
             // The two objects with a CA bundle, which are watched by name.
             .filter(|rule| rule["resourceNames"].is_null())
             .filter(|rule| {

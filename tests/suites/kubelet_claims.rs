@@ -52,6 +52,7 @@ pub fn suite() -> Suite {
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
         test!(Ci, the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
         test!(Ci, the_new_volumes_are_refilled_and_no_request_has_failed),
+        test!(Ci, the_rpc_secret_is_changed_and_every_object_stays),
         test!(Soak, one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
         test!(Ci, a_dead_node_is_replaced_with_only_status_as_a_guide),
         test!(Soak, a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
@@ -283,6 +284,24 @@ async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_tha
     let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
     scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_rpc_secret_is_changed_and_every_object_stays(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let (admin, secret) = (&scenario.admin, "get secret site-a-rpc-secret -o jsonpath={.data.rpc-secret}");
+    let (old, before) = (admin.kubectl(secret).await?, admin.site.members(&bed).await?);
+    let begun = std::time::Instant::now();
+    admin.kubectl("annotate garagecluster site-a garage.rajsingh.info/change-rpc-secret=one").await?;
+    admin.kubectl("wait garagecluster/site-a --for=condition=RpcSecretChanged --timeout=10m").await?;
+    println!("the change took {:?}", begun.elapsed());
+    assert!(admin.kubectl(secret).await? != old, "the Secret has its old value");
+    assert!(
+        admin.site.members(&bed).await?.iter().all(|member| before.iter().all(|it| it.uid != member.uid))
+    );
+    scenario.admin.read_back(&scenario.load).await?;
+    scenario.admin.site.wait_up_within(&bed, WITHIN).await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

@@ -62,14 +62,13 @@ impl Admin {
 
     /// Applies one annotation as a Git tool would; `None` reverts that.
     pub async fn apply_annotation(&self, name: &str, value: Option<&str>) -> Result<String> {
-        let mut object = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
-            "metadata": {"name": self.site.name, "namespace": self.site.namespace}});
-        if let Some(value) = value {
-            object["metadata"]["annotations"] = json!({format!("garage.rajsingh.info/{name}"): value});
-        }
-        let (manager, object) = (format!("--field-manager=git-{name}"), object.to_string());
-        let apply = ["apply", "--server-side", &manager, "-f", "-"];
-        Ok(self.bed.kubectl_with_warnings(&apply, Some(&object)).await?.1)
+        let mut object = json!(self.site.get(&self.bed.client).await?);
+        let annotations =
+            value.map_or(json!({}), |value| json!({format!("garage.rajsingh.info/{name}"): value}));
+        object["metadata"] =
+            json!({"name": self.site.name, "namespace": self.site.namespace, "annotations": annotations});
+        object.as_object_mut().unwrap().remove("status");
+        Ok(self.bed.kubectl_with_warnings(&["apply", "-f", "-"], Some(&object.to_string())).await?.1)
     }
 
     /// The record of the current or last disk replacement.

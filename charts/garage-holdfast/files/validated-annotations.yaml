@@ -12,6 +12,7 @@
 - garage.rajsingh.info/replace-disk-unverified
 - garage.rajsingh.info/replace-disk-node-is-off
 - garage.rajsingh.info/replace-disk-swapped
+- garage.rajsingh.info/change-rpc-secret
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

@@ -137,9 +137,10 @@ rules:
     resources: [daemonsets]
     verbs: [get, list, watch{{ if $members.manage }}, create, update{{ end }}]
   # Read by name only: the admin token that the cluster names, and the copies that the Pods mount. update: the owners of a copy.
+  # delete: the immutable Secret with the RPC secret, when a change of that is requested.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get{{ if $members.manage }}, create, update{{ end }}]
+    verbs: [get{{ if $members.manage }}, create, update, delete{{ end }}]
   # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
@@ -163,6 +164,10 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [servicemonitors]
     verbs: [get, create, update, delete]
+  # Before the RPC secret is changed, every key must be recoverable without it.
+  - apiGroups: [garage.rajsingh.info]
+    resources: [garagekeys]
+    verbs: [list]
   {{- end }}
   {{- if include "holdfast.buckets" . }}
   # patch: the finalizer, and annotations.

@@ -138,7 +138,7 @@ fn a_rolling_rebuild_and_a_change_of_the_factor_exclude_each_other() {
     let mut paused = Site::new(3, 4);
     paused.cluster["metadata"]["annotations"] = json!({REBUILD: "one", REBUILD_PAUSED: "true"});
     for verdict in [Site::new(3, 4).apply(&both), paused.apply(&edit(Some("3-to-4"), 4, 4))] {
-        assert!(verdict.message().contains("a rolling rebuild is requested"), "{verdict:?}");
+        assert!(verdict.message().contains("a rolling rebuild is"), "{verdict:?}");
     }
     let verdict = Site::during("Verifying").apply(&rebuild);
     assert!(
@@ -172,7 +172,7 @@ fn a_request_that_the_site_cannot_take_is_refused_with_the_numbers() {
         (|it| it.cluster["spec"]["layoutManagement"] = json!({"siteRole": "Follower"}), "federated"),
         (
             |it| it.cluster["metadata"]["annotations"] = json!({OUT_OF_SERVICE: "site-storage-0"}),
-            "is set; finish that first",
+            "a hold of site-storage-0 is requested",
         ),
     ];
     for (fault, words) in cases {

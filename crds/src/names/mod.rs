@@ -98,6 +98,8 @@ pub mod annotation {
             REBUILD_PAUSED = "rebuild-paused";
             /// The token of a rebuild that an earlier release began: the operator continues it.
             REBUILD_RESUMED = "rebuild-resumed";
+            /// A token: change the RPC secret.
+            CHANGE_RPC_SECRET = "change-rpc-secret";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.
@@ -114,6 +116,8 @@ pub mod annotation {
             RPC_IDENTITY_SHA256 = "rpc-identity-sha256";
             /// `ns/secret:key` that a copied RPC secret came from.
             RPC_IDENTITY_SOURCE = "rpc-identity-source";
+            /// On the Secret with a changed RPC secret: the fingerprint of the previous one.
+            RPC_IDENTITY_REPLACES = "rpc-identity-replaces";
             /// Name of the static credentials Secret in use.
             STATIC_CREDENTIALS_SECRET = "static-credentials-secret";
             /// Its revision.

@@ -47,7 +47,7 @@ impl<'a> Stored<'a> {
         let mut all: Vec<Activity> = [running, self.factor(), self.removal(), waiting]
             .into_iter()
             .chain(requests)
-            .chain([self.disk(), self.requested_disk(), self.rebuild()])
+            .chain([self.disk(), self.requested_disk(), self.rebuild(), self.rpc_secret()])
             .flatten()
             .chain(self.requested_removals())
             .chain([self.rollout(), self.content(), self.proof()].into_iter().flatten())
@@ -178,6 +178,25 @@ impl<'a> Stored<'a> {
             progress_at: record.and_then(|record| record.progress_at),
             awaits_proof: stage != Stage::Paused,
             ..Activity::new(Kind::Rebuild, stage, what.to_owned(), advice)
+        })
+    }
+
+    fn rpc_secret(&self) -> Option<Activity> {
+        let activity = |stage, what: &str| {
+            Activity::new(Kind::RpcSecret, stage, what.to_owned(), "wait until RpcSecretChanged is True")
+        };
+        let Some(change) = self.cluster.rpc_secret_change().filter(|it| it.completed_token().is_none())
+        else {
+            return self
+                .cluster
+                .rpc_secret_request()
+                .map(|_| activity(Stage::Requested, "a change of the RPC secret is requested"));
+        };
+        Some(Activity {
+            step: format!("{:?}", change.phase),
+            progress_at: Some(change.since),
+            detail: if change.is_exclusive() { Detail::None } else { Detail::Ending },
+            ..activity(Stage::Running, "the RPC secret is being changed")
         })
     }
 

@@ -60,6 +60,8 @@ kinds! {
     Rollout => "rollout",
     /// A higher replication factor.
     Factor => "raise-factor",
+    /// A new RPC secret.
+    RpcSecret => "change-rpc-secret",
 }
 
 /// How far an operation is.
@@ -126,7 +128,7 @@ pub enum ForProofs {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Detail {
     None,
-    /// Nothing is left but to wait: for a member that was released, or for the last proof.
+    /// Nothing is left but to wait: for members that start, or for the last proof.
     Ending,
     Factor(Box<FactorChange>),
 }
@@ -151,9 +153,12 @@ impl Activity {
     /// Whether it has begun to stop members or to change the layout by itself, and not only through its steps.
     pub fn is_disruptive(&self) -> bool {
         match self.kind {
-            Kind::Hold | Kind::ReplaceIdentity | Kind::Removal | Kind::Rollout | Kind::Factor => {
-                self.stage == Stage::Running
-            }
+            Kind::Hold
+            | Kind::ReplaceIdentity
+            | Kind::Removal
+            | Kind::Rollout
+            | Kind::Factor
+            | Kind::RpcSecret => self.stage == Stage::Running,
             Kind::Proof | Kind::ContentProof | Kind::ReplaceDisk | Kind::Rebuild => false,
         }
     }

@@ -20,6 +20,7 @@ pub(super) enum Exception {
     SameMemberNotBegun,
     LostMember,
     LastProof,
+    AllRestarted,
     PhaseOfFactor,
 }
 
@@ -56,19 +57,21 @@ impl Cell {
 
 #[expect(clippy::match_same_arms, reason = "each pair is decided on its own")]
 pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
-    use Exception::{LastProof, LostMember, PhaseOfFactor, SameMember, SameMemberNotBegun};
-    use Kind::{ContentProof, Factor, Hold, Proof, Rebuild, Removal, ReplaceDisk, ReplaceIdentity, Rollout};
+    use Exception::{AllRestarted, LastProof, LostMember, PhaseOfFactor, SameMember, SameMemberNotBegun};
+    use Kind::{
+        ContentProof, Factor, Hold, Proof, Rebuild, Removal, ReplaceDisk, ReplaceIdentity, Rollout, RpcSecret,
+    };
     match new {
         // An automatic proof. A requested one always starts, and pauses as the other operation requires.
         Proof => match open {
             Proof | ContentProof | Rebuild => STARTS,
             Hold | ReplaceIdentity | Removal | Rollout => waits(REQUESTED),
             ReplaceDisk => waits(BEGUN).unless(LastProof),
-            Factor => waits(RUNNING),
+            Factor | RpcSecret => waits(RUNNING),
         },
         ContentProof => match open {
             Proof | ContentProof | Hold | ReplaceIdentity | ReplaceDisk | Rebuild | Removal | Rollout
-            | Factor => STARTS,
+            | Factor | RpcSecret => STARTS,
         },
         Hold => match open {
             Proof | ContentProof | ReplaceDisk | Rebuild | Rollout => STARTS,
@@ -76,6 +79,7 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             ReplaceIdentity => refused(REQUESTED).unless(SameMemberNotBegun),
             Removal => refused(RUNNING),
             Factor => refused(REQUESTED).unless(PhaseOfFactor),
+            RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         ReplaceIdentity => match open {
             Proof | ContentProof | ReplaceDisk | Rebuild | Rollout => STARTS,
@@ -83,6 +87,7 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             ReplaceIdentity => refused(RUNNING).unless(SameMember),
             Removal => refused(RUNNING),
             Factor => refused(REQUESTED).unless(PhaseOfFactor),
+            RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         // A dead disk cannot wait for a rebuild, a rollout or a removal that has not begun.
         ReplaceDisk => match open {
@@ -92,13 +97,14 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             ReplaceDisk => refused(BEGUN),
             Removal => refused(RUNNING),
             Factor => refused(REQUESTED).unless(PhaseOfFactor),
+            RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         Rebuild => match open {
             Proof | ContentProof | Rebuild => STARTS,
             Hold | ReplaceIdentity | Removal => refused(REQUESTED),
             ReplaceDisk => refused(OPEN),
             Rollout => refused(RUNNING),
-            Factor => refused(REQUESTED).then_waits(RUNNING),
+            Factor | RpcSecret => refused(REQUESTED).then_waits(RUNNING),
         },
         Removal => match open {
             Proof | ContentProof => STARTS,
@@ -109,12 +115,14 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             Rebuild | Factor => refused(REQUESTED).then_waits(RUNNING),
             Removal => refused(REQUESTED).then_waits(RUNNING).unless(SameMember),
             Rollout => waits(RUNNING).unless(LostMember),
+            RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         Rollout => match open {
             ContentProof | Rollout => STARTS,
             Proof | Removal | Factor => waits(RUNNING),
             Hold | ReplaceIdentity | Rebuild => waits(REQUESTED),
             ReplaceDisk => waits(RUNNING).unless(LastProof),
+            RpcSecret => waits(RUNNING).unless(AllRestarted),
         },
         // A paused rebuild counts too, because it can be resumed at any time.
         Factor => match open {
@@ -124,6 +132,15 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             Rebuild => refused(OPEN),
             Removal => refused(REQUESTED),
             Rollout => refused(RUNNING),
+            RpcSecret => refused(REQUESTED).then_waits(RUNNING),
+        },
+        // It is refused rather than queued, because its downtime should not come days after the request.
+        RpcSecret => match open {
+            Proof | ContentProof => STARTS,
+            Hold | ReplaceIdentity | Rebuild | Removal | Factor => refused(REQUESTED),
+            ReplaceDisk => refused(OPEN).unless(LastProof),
+            Rollout => waits(REQUESTED),
+            RpcSecret => refused(RUNNING),
         },
     }
 }
@@ -185,7 +202,7 @@ impl<'a> Start<'a> {
             Exception::LostMember => {
                 is_same && self.is_lost && (open.kind != Kind::Hold || open.detail == Detail::Ending)
             }
-            Exception::LastProof => open.detail == Detail::Ending,
+            Exception::LastProof | Exception::AllRestarted => open.detail == Detail::Ending,
             Exception::PhaseOfFactor => self.barred_by_factor(open).is_none(),
         }
     }
@@ -208,6 +225,7 @@ impl Exception {
             Self::SameMemberNotBegun => "it is about the same member, and has not begun",
             Self::LostMember => "it is about the same member, which is declared lost and no longer held",
             Self::LastProof => "only its last proof is left",
+            Self::AllRestarted => "all members were restarted, so one that does not return can be repaired",
             Self::PhaseOfFactor => {
                 "the new layout is applied, and the other members have this member's metadata"
             }

@@ -34,6 +34,10 @@ fn service(operation: &str, phase: &str) -> Value {
     json!({"nodeLocalService": {"pool": "", "kubernetesNode": "", "garageNode": "a", "operation": operation, "phase": phase}})
 }
 
+fn rpc_secret(phase: &str) -> Value {
+    json!({"rpcSecretChange": {"token": "t", "replaces": "00", "phase": phase, "since": AT}})
+}
+
 /// A site as it is stored while an operation of member `a` is in a stage; `None` if the operation has no such stage.
 fn stored(kind: Kind, stage: Stage) -> Option<GarageCluster> {
     use Stage::{Paused, Requested, Running};
@@ -65,7 +69,7 @@ fn stored(kind: Kind, stage: Stage) -> Option<GarageCluster> {
             (none, json!({"memberRebuild": {"engine": "lmdb", "generation": 1, "current": "a"}}))
         }
         (Kind::Rebuild, Paused) => (json!({key::REBUILD: "t", key::REBUILD_PAUSED: "true"}), none),
-        (Kind::Removal, Requested) => (none, removal("Waiting")),
+        (Kind::Removal, Requested) => (none, removal("Cleaning")),
         (Kind::Removal, Running) => (none, removal("Moving")),
         (Kind::Rollout, Requested) => (none, rollout(Value::Null)),
         (Kind::Rollout, Running) => (
@@ -76,6 +80,8 @@ fn stored(kind: Kind, stage: Stage) -> Option<GarageCluster> {
         ),
         (Kind::Factor, Requested) => (none, factor("Waiting")),
         (Kind::Factor, Running) => (none, factor("Restarting")),
+        (Kind::RpcSecret, Requested) => (json!({key::CHANGE_RPC_SECRET: "t"}), none),
+        (Kind::RpcSecret, Running) => (none, rpc_secret("Restarting")),
         (_, Requested | Paused) => return None,
     };
     Some(site(&annotations, status))
@@ -88,22 +94,23 @@ fn open(cluster: &GarageCluster) -> Vec<Activity> {
 /// One letter for each stage of the open operation: `x` if the new one is refused, `w` if it waits, `.` if it starts, and `-` if there is no
 /// such stage. The columns are in the order of the rows.
 const EXPECTED: &str = "
-proof            -.- ..- ww- ww- .ww ... ww- ww- .w-
-content-proof    -.- ..- ..- ..- ... ... ..- ..- ..-
-hold             -.- ..- xx- xx- ... ... .x- ..- xx-
-replace-identity -.- ..- .w- .x- ... ... .x- ..- xx-
-replace-disk     -.- ..- xx- xx- .xx ... .x- ..- xx-
-rebuild          -.- ..- xx- xx- xxx ... xx- .x- xx-
-removal          -.- ..- wx- wx- .x. xx. xx- .w- xx-
-rollout          -w- ..- ww- ww- .w. ww. .w- ..- .w-
-raise-factor     -.- ..- xx- xx- .xx xxx xx- .x- ..-
+proof             -.- ..- ww- ww- .ww ... ww- ww- .w- .w-
+content-proof     -.- ..- ..- ..- ... ... ..- ..- ..- ..-
+hold              -.- ..- xx- xx- ... ... .x- ..- xx- .x-
+replace-identity  -.- ..- .w- .x- ... ... .x- ..- xx- .x-
+replace-disk      -.- ..- xx- xx- .xx ... .x- ..- xx- .x-
+rebuild           -.- ..- xx- xx- xxx ... xx- .x- xx- xx-
+removal           -.- ..- wx- wx- .x. xx. xx- .w- xx- .x-
+rollout           -w- ..- ww- ww- .w. ww. .w- ..- .w- .w-
+raise-factor      -.- ..- xx- xx- .xx xxx xx- .x- ..- xx-
+change-rpc-secret -.- ..- xx- xx- xxx xx. xx- ww- xx- .x-
 ";
 
 #[test]
 fn every_pair_of_operations_is_decided_from_the_stored_objects() {
     let mut table = "\n".to_owned();
     for new in Kind::ALL {
-        let (start, mut row) = (Start::of_member(*new, "b", false), format!("{:16}", new.word()));
+        let (start, mut row) = (Start::of_member(*new, "b", false), format!("{:17}", new.word()));
         for kind in Kind::ALL {
             row.push(' ');
             for stage in STAGES {
@@ -145,7 +152,7 @@ fn no_two_requests_wait_for_each_other() {
 fn no_disruptive_operation_begins_beside_one_that_has_stopped_a_member_or_moves_data() {
     let starts_others = [Kind::Proof, Kind::ContentProof];
     for new in Kind::ALL.iter().filter(|kind| !starts_others.contains(kind)) {
-        for kind in [Kind::Hold, Kind::ReplaceIdentity, Kind::Removal, Kind::Factor]
+        for kind in [Kind::Hold, Kind::ReplaceIdentity, Kind::Removal, Kind::Factor, Kind::RpcSecret]
             .into_iter()
             .filter(|kind| kind != new)
         {
@@ -163,6 +170,7 @@ fn an_exception_applies_only_to_its_case() {
     let (held, released) =
         (stored(Kind::Hold, Stage::Running).unwrap(), site(&json!({}), service("OutOfService", "Restoring")));
     assert!(may(Kind::ReplaceDisk, "a", true, &held));
+    assert!(may(Kind::ReplaceDisk, "a", true, &site(&json!({}), rpc_secret("Connecting"))));
     assert!(may(Kind::Removal, "a", true, &released));
     assert!(
         !may(Kind::Removal, "a", false, &released)

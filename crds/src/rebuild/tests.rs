@@ -167,7 +167,7 @@ fn a_rebuild_permits_no_other_change_of_the_volumes_and_no_other_factor() {
 #[case::federated(json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}}), "federated")]
 #[case::suspended(json!({"spec": {"maintenance": {"suspended": true}}}), "spec.maintenance.suspended")]
 #[case::hold(json!({"metadata": {"annotations": {"garage.rajsingh.info/node-local-out-of-service": "site-storage-1"}}}), "release it first")]
-#[case::replacement(json!({"metadata": {"annotations": {"garage.rajsingh.info/replace-disk": r#"{"step":"Hold"}"#}}}), "resume or cancel")]
+#[case::replacement(json!({"metadata": {"annotations": {"garage.rajsingh.info/replace-disk": r#"{"step":"Hold"}"#}}}), "see the condition DiskReplaced")]
 #[case::never_ran(json!({"status": {"runningConfig": null}}), "has not run a member")]
 fn a_site_that_cannot_spare_a_member_now_is_refused(#[case] state: Value, #[case] words: &str) {
     assert_refused(&Site::new().with(&state).edit(&[request("one")]), Rule::V35, words);

@@ -316,6 +316,20 @@ requests! {
             "GarageCluster. Lets the operator continue a rebuild that was requested under a release in which only the plugin carried it out.",
         )
     },
+    /// `change-rpc-secret`.
+    ChangeRpcSecret => RequestSpec {
+        check: Some(|value| RequestToken::parse(value).map(drop)),
+        protect_from_flux: true,
+        ignored_on_create: Some("the RPC secret is not changed"),
+        is_spent: SpentRequests::is_spent_rpc_secret_change,
+        reread_before: &[Disruptive::Maintenance],
+        unchecked_offline: Some(("V37", "whether another operation is in progress")),
+        ..RequestSpec::new(
+            key::CHANGE_RPC_SECRET,
+            "any token of at most 253 characters",
+            "GarageCluster. A new value requests a new RPC secret, with a restart of all members at once. Afterwards the value has no effect. Removing it cancels a change that has not begun. An empty value is ignored.",
+        )
+    },
 }
 
 requests! {

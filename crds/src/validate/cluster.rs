@@ -6,7 +6,7 @@ use super::members::{exact_identity, known_member, may_be_deleted_member, who_ma
 use super::view::{Annotations, ClusterView, Service};
 use super::{
     Change, Lookup, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image, operations,
-    rebuild, removal, replace_disk, schedule, settings, transport, volumes,
+    rebuild, removal, replace_disk, rpc_secret, schedule, settings, transport, volumes,
 };
 use crate::convert::Version;
 use crate::ids::{MemberName, Quoted, Whole};
@@ -87,6 +87,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
             edits(change).of(RequestKind::ReplaceDisk),
             lookup,
         )?);
+        warnings.extend(rpc_secret::validate(old, new, edits(change).of(RequestKind::ChangeRpcSecret))?);
         warnings.extend(settings::validate(old, new, lookup)?);
         removal::of_cluster(old, new, lookup)?;
     }

@@ -18,6 +18,7 @@ mod disks;
 mod edit;
 mod factor;
 mod flux;
+mod group;
 mod image;
 mod members;
 mod node;
@@ -26,6 +27,7 @@ mod rebuild;
 mod removal;
 mod replace_disk;
 mod resources;
+mod rpc_secret;
 mod schedule;
 mod sent;
 mod settings;
@@ -109,13 +111,15 @@ pub enum Rule {
     V35,
     /// A disk replacement.
     V36,
+    /// The request to change the RPC secret.
+    V37,
     /// Settings that destroy data.
     V45,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -141,6 +145,7 @@ impl Rule {
         Self::V34,
         Self::V35,
         Self::V36,
+        Self::V37,
         Self::V45,
     ];
 
@@ -172,6 +177,7 @@ impl Rule {
             Self::V34 => "V34",
             Self::V35 => "V35",
             Self::V36 => "V36",
+            Self::V37 => "V37",
             Self::V45 => "V45",
         }
     }
@@ -204,6 +210,7 @@ impl Rule {
             Self::V34 => "the replication factor is raised alone, on a site that can take it",
             Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
             Self::V36 => "a disk replacement runs to its end as it was requested",
+            Self::V37 => "the RPC secret is changed alone",
             Self::V45 => "no setting may make Garage destroy data",
         }
     }

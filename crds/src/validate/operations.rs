@@ -35,6 +35,7 @@ struct Records {
     member_removal: Value,
     member_rebuild: Value,
     member_rollout: Value,
+    rpc_secret_change: Value,
     redundancy: Option<Proof>,
 }
 
@@ -71,6 +72,7 @@ pub(super) fn records(old: &ClusterView<'_>, annotated: &ClusterView<'_>, except
         member_removal: typed(status.member_removal),
         member_rebuild: typed(status.member_rebuild),
         member_rollout: typed(status.member_rollout),
+        rpc_secret_change: typed(status.rpc_secret_change),
         redundancy: status.redundancy.map(|it| crate::status::Redundancy {
             verification: typed(it.verification),
             ..Default::default()
@@ -104,6 +106,7 @@ pub(super) fn may_request(
         Kind::Hold | Kind::ReplaceIdentity => Rule::V6,
         Kind::Removal => Rule::V31,
         Kind::Factor => Rule::V34,
+        Kind::RpcSecret => Rule::V37,
         _ => Rule::V36,
     };
     Err(edit.about().refuse(rule, format_args!("{} cannot be set while {}", edit.key, start.why(other))))

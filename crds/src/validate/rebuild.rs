@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
-use super::{Change, Fact, Lookup, Rule, StoredSite, operations, volumes};
+use super::{Change, Fact, Lookup, Rule, StoredSite, group, operations};
 use crate::claims::Volumes;
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::REBUILD;
@@ -63,7 +63,7 @@ fn new_token<'v>(old: &ClusterView<'_>, new: &'v ClusterView<'_>) -> Option<&'v 
 }
 
 fn changes_target(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
-    old.engine != new.engine || volumes::group_texts(old) != volumes::group_texts(new)
+    old.engine != new.engine || group::group_texts(old) != group::group_texts(new)
 }
 
 fn is_checked(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
@@ -116,7 +116,7 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
         }
         Fact::Unknown(why) => return Err(REQUEST.undecided(Rule::V35, why)),
     };
-    let group = volumes::group_texts(new).and_then(|texts| volumes::group_volumes(texts).ok());
+    let group = group::group_texts(new).and_then(|texts| group::group_volumes(texts).ok());
     let record = cluster.member_rebuild().filter(|_| set.is_none() && old.engine == new.engine);
     // Without another engine or a new request, only a smaller claim can make a member that is already rebuilt need another turn.
     // Without a request no turn follows, so a revert needs no space in a pool.

@@ -3,37 +3,14 @@
 use serde_json::Value;
 
 use super::about::{About, Findings, Refused, Warning};
+use super::group::{group_size, group_texts, group_volumes};
 use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Member, Rule, rebuild};
 use crate::claims::{Claim, Volumes, slot_name};
 use crate::convert::Version;
 use crate::ids::Quoted;
-use crate::v1beta2::StorageTier;
 
 const STORAGE: About = About::Field(&["spec", "storage"]);
-
-/// The number of members of the default group.
-const fn group_size(cluster: &ClusterView<'_>) -> i64 {
-    if cluster.manual || cluster.connect_to { 0 } else { cluster.replicas }
-}
-
-/// The texts of `spec.storage.metadata` and `spec.storage.data`, if there is a default group.
-pub(super) fn group_texts<'v>(cluster: &ClusterView<'v>) -> Option<[Option<&'v str>; 2]> {
-    cluster.raw.filter(|_| group_size(cluster) > 0).map(|raw| raw.volumes)
-}
-
-pub(super) fn group_volumes([metadata, data]: [Option<&str>; 2]) -> Result<Volumes, String> {
-    let read = |field: &str, text: Option<&str>| {
-        text.map(serde_json::from_str)
-            .transpose()
-            .map_err(|_| format!("storage.{field} is not a volume: compare it with the schema"))
-    };
-    Volumes::of_group(&StorageTier {
-        metadata: read("metadata", metadata)?,
-        data: read("data", data)?,
-        ..StorageTier::default()
-    })
-}
 
 fn is_lowered(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
     !new.manual && new.replicas < group_size(old)

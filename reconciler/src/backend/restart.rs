@@ -8,7 +8,7 @@ use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_deleted_data};
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::names::{self, annotation::cluster::RPC_IDENTITY_SHA256};
+use holdfast_crds::names::annotation::cluster::RPC_IDENTITY_SHA256;
 use holdfast_crds::spec::UpdateStrategyType;
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
@@ -23,6 +23,7 @@ use crate::site::members::scheduling::{self, Rules};
 use crate::site::pods::{self, ADMIN_TOKEN, token_key};
 use crate::site::problem::Problem;
 use crate::site::render::disk_check::is_data_volume;
+use crate::site::resources::rpc;
 use crate::site::updates::running_config;
 
 /// A Secret or ConfigMap without which the kubelet does not start a Pod.
@@ -72,6 +73,11 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
         return Some(found(Cause::Refused, why));
     }
     placement(view, &member, pod, template, node).map(|(cause, why)| found(cause, why))
+}
+
+/// The template of a member's next Pod.
+pub(crate) fn template<'a>(view: &'a KubernetesView, member: &MemberName) -> Option<&'a PodSpec> {
+    Scope::of(member).template(view)
 }
 
 /// Records for each member why it would not start again, and reports a restart that would lose data.
@@ -193,13 +199,12 @@ fn missing_reference(view: &KubernetesView, template: &PodSpec) -> Option<String
 /// With another RPC secret, Garage starts but cannot reach its peers.
 fn wrong_rpc_secret(view: &KubernetesView, template: &PodSpec) -> Option<String> {
     let recorded = view.cluster.annotation(RPC_IDENTITY_SHA256)?;
-    let mut variables = template.containers.iter().flat_map(|container| container.env.iter().flatten());
-    let from =
-        variables.find(|it| it.name == "GARAGE_RPC_SECRET")?.value_from.as_ref()?.secret_key_ref.as_ref()?;
-    let bytes = &view.secrets.get(&from.name)?.data.as_ref()?.get(&from.key)?.0;
-    let secret = std::str::from_utf8(bytes).ok().and_then(names::parse_rpc_secret);
-    secret.is_none_or(|secret| names::rpc_fingerprint(&secret) != recorded).then(|| {
-        format!("Secret {} does not contain the RPC secret of this site; restore the original", from.name)
+    let (secret, fingerprint) = rpc::of_pod(view, template)?;
+    (fingerprint.as_deref() != Some(recorded)).then(|| {
+        format!(
+            "Secret {} does not contain the RPC secret of this site; restore the original",
+            secret.name_any()
+        )
     })
 }
 

@@ -17,6 +17,7 @@ pub struct Context {
     pub(crate) http: Http,
     leadership: Leadership,
     pub(crate) actions: ActionCounter,
+    namespaces: Vec<String>,
 }
 
 /// A write was not started because the leader lease could expire before it ends.
@@ -29,7 +30,18 @@ impl Context {
     pub fn new(client: Client, leadership: Leadership, actions: ActionCounter) -> Result<Self, String> {
         let http = Http::new(Deadlines::default())
             .map_err(|error| format!("could not create the Admin API client: {error}"))?;
-        Ok(Self { client, http, leadership, actions })
+        Ok(Self { client, http, leadership, actions, namespaces: Vec::new() })
+    }
+
+    /// Names the namespaces that the process watches. Without any, it watches all.
+    #[must_use]
+    pub fn watching(self, namespaces: Vec<String>) -> Self {
+        Self { namespaces, ..self }
+    }
+
+    /// Each watched namespace, or `None` for all.
+    pub fn namespaces(&self) -> impl Iterator<Item = Option<&str>> {
+        self.namespaces.iter().map(|it| Some(it.as_str())).chain(self.namespaces.is_empty().then_some(None))
     }
 
     /// Resolves once this process is the leader. A controller awaits this before it starts its watches.

@@ -29,6 +29,7 @@ use crate::site::runtime::disk_check;
 pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
 use hold::Annotation;
 pub use keep::keep;
+pub(crate) use requests::is_new;
 use requests::{Requests, spent};
 
 /// A precondition. The error says why it does not hold, in words that do not change between reconciles.

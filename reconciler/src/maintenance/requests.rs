@@ -99,6 +99,8 @@ fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
         rebuild::token(cluster.annotation(REBUILD)).map(str::to_owned),
         completed.map(str::to_owned),
     );
+    let completed = cluster.rpc_secret_change().and_then(|it| it.completed_token().map(str::to_owned));
+    spend(&mut spent.rpc_secret_changes, cluster.rpc_secret_token().map(str::to_owned), completed);
     let request = cluster.disk_request().and_then(Result::ok);
     // A request that stays after its cancellation must not begin again.
     let has_ended = |it: &Record| {
@@ -164,7 +166,7 @@ pub(super) fn reported(cluster: &GarageCluster, spent: &SpentRequests) -> [Optio
 }
 
 /// No reconcile has seen it yet.
-fn is_new(cluster: &GarageCluster) -> bool {
+pub(crate) fn is_new(cluster: &GarageCluster) -> bool {
     cluster.status.as_ref().is_none_or(|status| {
         status.redundancy.is_none()
             && status.node_local_service.is_none()

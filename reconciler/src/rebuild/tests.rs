@@ -96,7 +96,10 @@ impl Site {
 fn the_members_take_turns_and_only_a_valid_proof_completes_the_rebuild() {
     let mut site = Site::new();
     for n in 0..3 {
-        assert_eq!((site.reason(), site.next()), (Reason::Waiting, Some((format!("m{n}").as_str(), false))));
+        assert_eq!(
+            (site.reason(), site.next()),
+            (Reason::Rebuilding, Some((format!("m{n}").as_str(), false)))
+        );
         site.begin_turn(n);
         site.rebuild(n);
         site.facts.proof = Proof::Valid;
@@ -194,7 +197,7 @@ fn a_pause_lets_the_turn_end_and_never_counts_as_a_stall() {
         assert_eq!((site.reason(), site.next()), (Reason::Paused, None));
     }
     (site.facts.is_paused, site.facts.now) = (false, at(1200));
-    assert_eq!((site.reason(), site.next()), (Reason::Waiting, Some(("m1", false))));
+    assert_eq!((site.reason(), site.next()), (Reason::Rebuilding, Some(("m1", false))));
 }
 
 #[test]
@@ -258,7 +261,7 @@ fn a_cancelled_turn_is_repeated_with_new_data_claims() {
 #[test]
 fn turning_back_before_the_first_turn_takes_no_member() {
     let mut site = with_data_that_no_longer_differs();
-    (site.facts.generation, site.facts.request) = (3, Request::Open("two"));
+    (site.facts.target, site.facts.request) = ("as before".to_owned(), Request::Open("two"));
     assert_eq!(site.remaining(), "");
 }
 

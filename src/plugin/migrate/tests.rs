@@ -597,7 +597,18 @@ fn the_way_back_removes_only_the_finalizer_of_this_operator() {
 #[test]
 fn the_way_back_waits_for_every_operation() {
     type Change = fn(&mut Value);
-    let cases: [(&str, Change); 2] = [
+    let cases: [(&str, Change); 5] = [
+        ("replication factor", |it| {
+            let at = "2026-02-01T00:00:00Z";
+            it["status"]["factorChange"] =
+                json!({"from": 1, "to": 3, "phase": "Syncing", "phaseStartedAt": at, "progressAt": at});
+        }),
+        ("replace-disk", |it| {
+            it["metadata"]["annotations"]["garage.rajsingh.info/replace-disk"] = json!("{}")
+        }),
+        ("RPC secret", |it| {
+            it["metadata"]["annotations"]["garage.rajsingh.info/change-rpc-secret"] = json!("one")
+        }),
         ("hold", |it| {
             it["metadata"]["annotations"]["garage.rajsingh.info/node-local-out-of-service"] =
                 json!("garage-storage-0");

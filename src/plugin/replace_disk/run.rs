@@ -307,7 +307,10 @@ impl Run<'_> {
             }
             planned = Box::pin(self.plan()).await?;
             let Intent { record, case, is_new, .. } = &planned.intent;
-            if *is_new && !(record.has_plan_of(&shown.0) && *case == shown.1) {
+            // With that flag, the state of the member does not influence the plan.
+            let is_same_case = self.arguments.unverified || *case == shown.1;
+            if *is_new && !(record.has_plan_of(&shown.0) && is_same_case) {
+                helper_pod::remove(self.api, &trial::name(&planned.site)).await?;
                 return Err(Failure::error(format!(
                     "{} changed in the meantime, so nothing was done: run it again",
                     planned.site.name()

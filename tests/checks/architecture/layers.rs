@@ -27,6 +27,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "client",
             "replace_disk",
             "buckets",
+            "rpc_secret",
         ],
     ),
     ("controllers", &["controllers"]),
@@ -77,7 +78,7 @@ fn controllers_share_only_the_context_and_the_admin_api() {
 }
 
 #[test]
-fn the_modules_of_a_controller_of_maintenance_of_site_and_of_certs_form_no_cycle() {
+fn the_modules_of_a_controller_of_maintenance_of_site_of_validate_and_of_certs_form_no_cycle() {
     let reconciler = Imports::of_the_reconciler();
     let in_controllers = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "controllers");
     let controllers: BTreeSet<_> = in_controllers.map(|module| module[..2].join("::")).collect();
@@ -89,6 +90,7 @@ fn the_modules_of_a_controller_of_maintenance_of_site_and_of_certs_form_no_cycle
         assert_eq!(in_cycles(reconciler.among_children_of(parent)), BTreeMap::new(), "in {parent}");
     }
     assert_eq!(in_cycles(Imports::of("certs").among_children_of("")), BTreeMap::new(), "in certs");
+    assert_eq!(in_cycles(Imports::of("crds").among_children_of("validate")), BTreeMap::new(), "in validate");
 }
 
 /// The plugin shares a package with the operator, so Cargo does not enforce this.

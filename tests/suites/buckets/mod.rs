@@ -5,6 +5,7 @@ mod faults;
 mod handles;
 mod quotas;
 mod recovery;
+mod rpc_secret;
 pub mod support;
 
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use recovery::{
     another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access,
     buckets_and_keys_come_back_from_their_manifests_alone,
 };
+use rpc_secret::the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes;
 use serde_json::json;
 use support::{BUCKET, GRANT, KEY, World, eventually, object, text, writer_of};
 
@@ -42,6 +44,7 @@ pub fn suite() -> Suite {
         bed::Options::default(),
         vec![
             test!(Ci, existing_manifests_become_ready_and_their_secrets_work_with_s3),
+            test!(Ci, the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes),
             test!(Ci, a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised),
             test!(Ci, a_settled_object_causes_no_write_and_foreign_labels_stay),
             test!(Ci, drift_is_repaired_and_reported_and_removed_settings_are_cleared),

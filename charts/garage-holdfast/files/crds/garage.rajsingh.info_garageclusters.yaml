@@ -2985,6 +2985,29 @@ spec:
               resyncQueueLength:
                 format: int64
                 type: integer
+              rpcSecretChange:
+                properties:
+                  phase:
+                    enum:
+                    - Switching
+                    - Restarting
+                    - Connecting
+                    - Completed
+                    type: string
+                  replaces:
+                    type: string
+                  since:
+                    format: date-time
+                    type: string
+                  token:
+                    type: string
+                required:
+                - phase
+                - replaces
+                - since
+                - token
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               runningConfig:
                 properties:
                   consistencyModes:
@@ -3033,6 +3056,10 @@ spec:
                   replacedIdentities:
                     items:
                       pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  rpcSecretChanges:
+                    items:
                       type: string
                     type: array
                 type: object
@@ -8699,6 +8726,34 @@ spec:
                 description: The number of blocks in resync queues. Set only if every storage node responded.
                 format: int64
                 type: integer
+              rpcSecretChange:
+                description: The current or last change of the RPC secret.
+                properties:
+                  phase:
+                    description: How far it is.
+                    enum:
+                    - Switching
+                    - Restarting
+                    - Connecting
+                    - Completed
+                    type: string
+                  replaces:
+                    description: The fingerprint of the secret that it replaces.
+                    type: string
+                  since:
+                    description: When that phase began.
+                    format: date-time
+                    type: string
+                  token:
+                    description: The value of `change-rpc-secret` that began it.
+                    type: string
+                required:
+                - phase
+                - replaces
+                - since
+                - token
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               runningConfig:
                 description: The database engine, replication factor and consistency modes that the pools' members run with.
                 properties:
@@ -8767,6 +8822,11 @@ spec:
                     description: Identities that were replaced. Their disks are outdated, so they do not start, and get no role.
                     items:
                       pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  rpcSecretChanges:
+                    description: The same for `change-rpc-secret`.
+                    items:
                       type: string
                     type: array
                 type: object

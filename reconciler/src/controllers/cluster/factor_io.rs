@@ -88,13 +88,7 @@ pub(super) fn decide(
     if cluster.factor_change().is_none() && (cluster.factor_request().is_none() || view.unread.is_some()) {
         return Decision::default();
     }
-    let paused = (input.memory.barred(now.timestamp()).map(|busy| busy.what))
-        .or_else(|| view.clock.map(str::to_owned))
-        .or_else(|| view.unread.clone())
-        .or_else(|| {
-            cluster.spec.is_suspended().then(|| "spec.maintenance.suspended is set; remove it".to_owned())
-        })
-        .or_else(|| pools.rolling.is_none().then(|| "this operator does not run the members".to_owned()));
+    let paused = input.memory.paused(view, pools, now.timestamp());
     let members = paused.map_or_else(
         || backend::with_site(input.site, now.timestamp(), |site| facts::members(site.members, observation))?,
         Err,

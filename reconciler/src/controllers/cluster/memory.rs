@@ -9,6 +9,8 @@ use serde_json::Value;
 
 use super::rollout_io;
 use crate::clock::Clock;
+use crate::observe::KubernetesView;
+use crate::site::SitePlan;
 use crate::status::{self, Parts};
 use crate::{proof, site};
 
@@ -70,6 +72,20 @@ impl Memory {
             return None;
         };
         Some(proof::Busy { what: what.to_owned(), moves_data: false })
+    }
+
+    /// Why an operation of the whole site takes no step now.
+    pub fn paused(&self, view: &KubernetesView, plan: &SitePlan, now: Timestamp) -> Option<String> {
+        (self.barred(now).map(|busy| busy.what))
+            .or_else(|| view.clock.map(str::to_owned))
+            .or_else(|| view.unread.clone())
+            .or_else(|| {
+                view.cluster
+                    .spec
+                    .is_suspended()
+                    .then(|| "spec.maintenance.suspended is set; remove it".to_owned())
+            })
+            .or_else(|| plan.rolling.is_none().then(|| "this operator does not run the members".to_owned()))
     }
 
     /// Adds the conditions about the operator's own ability to act.

@@ -28,6 +28,7 @@ mod admission_io;
 mod content_io;
 mod disk_check_io;
 mod disruption_io;
+mod events;
 mod factor_io;
 mod health_metrics;
 mod ledger_io;
@@ -44,6 +45,7 @@ mod reconcile;
 mod removal_io;
 mod replace_disk_io;
 mod rollout_io;
+mod rpc_secret_io;
 mod site_metrics;
 mod status_write;
 #[cfg(test)]
@@ -189,7 +191,9 @@ pub async fn run(
     metrics: Metrics,
 ) -> String {
     match Context::new(client, leadership, metrics.actions()) {
-        Ok(context) => run_in(context, namespace, settings, metrics).await,
+        Ok(context) => {
+            run_in(context.watching(namespace.iter().cloned().collect()), namespace, settings, metrics).await
+        }
         Err(why) => why,
     }
 }

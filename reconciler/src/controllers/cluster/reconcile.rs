@@ -15,7 +15,7 @@ use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
     Error, Shared, content_io, disk_check_io, disruption_io, factor_io, health_metrics, ledger_io,
-    maintenance_io, monitoring_io, rebuild_io, removal_io, replace_disk_io, rollout_io,
+    maintenance_io, monitoring_io, rebuild_io, removal_io, replace_disk_io, rollout_io, rpc_secret_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -26,7 +26,9 @@ use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
 use crate::site::resources::eviction;
 use crate::status::Parts;
-use crate::{disruption, factor, load, maintenance, operate, operations, proof, proof_input, rollout, site};
+use crate::{
+    disruption, factor, load, maintenance, operate, operations, proof, proof_input, rollout, rpc_secret, site,
+};
 
 /// When the next reconcile is due.
 pub(super) enum Next {
@@ -169,6 +171,7 @@ struct Decided {
     rollout: Option<rollout::RolloutDecision>,
     removal: maintenance::removal::Outcome,
     factor: factor::Decision,
+    rpc_secret: rpc_secret::Decision,
     disk: replace_disk_io::Decided,
     /// The contents of this reconcile's status write.
     parts: Parts,
@@ -202,6 +205,9 @@ async fn decide(
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
     let (scrubs, mut proof) = content_io::decide(observation, &site, &settings, Time::new(now));
+    let mut parts = Parts::default();
+    let rpc_secret =
+        Box::pin(rpc_secret_io::decide(shared, &input, &pools, memory, &mut parts, Time::new(now))).await?;
     let input = factor_io::Input { site: &input, seen, memory, timings: &settings.timings };
     let factor = factor_io::decide(&input, &mut pools, &mut proof, Time::new(now));
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
@@ -281,7 +287,6 @@ async fn decide(
         step.condition = condition;
     }
 
-    let mut parts = Parts::default();
     parts.pools(&pools);
     parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
@@ -313,6 +318,7 @@ async fn decide(
         rollout,
         removal,
         factor,
+        rpc_secret,
         disk: replace_disk_io::Decided::default(),
         parts,
         places,
@@ -351,6 +357,7 @@ async fn perform_actions(
     if is_stored {
         disk_check_io::publish(shared, live, pools).await?;
         acted |= factor_io::act(shared, live, &decided.factor, observation, memory, places).await?;
+        acted |= Box::pin(rpc_secret_io::act(shared, live, &decided.rpc_secret, places)).await?;
         let clients = || clients(shared, &observation.kubernetes, memory);
         acted |= content_io::act(shared, live, &decided.content, clients, places).await?;
     }
@@ -358,7 +365,8 @@ async fn perform_actions(
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
     if is_stored {
         acted |=
-            Box::pin(replace_disk_io::act(shared, live, &decided.disk, &mut memory.replace_disk)).await?;
+            Box::pin(replace_disk_io::act(shared, live, &decided.disk, &mut memory.replace_disk, places))
+                .await?;
     }
     ledger_io::write(shared, observation, &pools.ledger, memory).await?;
     Ok(acted || !pools.recovered.is_empty())
@@ -380,6 +388,7 @@ impl Decided {
             || self.content.is_active
             || self.removal.is_open()
             || self.factor.record.as_ref().is_some_and(|change| change.phase.is_open())
+            || self.rpc_secret.is_open()
             || !pools_ready.is_none_or(Condition::is_true)
         {
             within(ACTIVE)

@@ -11,12 +11,13 @@ use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::read::{self, Live, target};
-use super::{Error, Shared};
-use crate::act::{self, DEADLINE, Event, FIELD_MANAGER};
+use super::read::{self, Live};
+use super::{Error, Shared, events};
+use crate::act::{DEADLINE, FIELD_MANAGER};
 use crate::client::backend::node_of;
 use crate::client::machines::Machines;
 use crate::client::{self, Api, Site};
+use crate::node_names::Places;
 use crate::observe::KubernetesView;
 use crate::replace_disk::{self, Action, Work, trial};
 use crate::requeue::ACTIVE;
@@ -211,8 +212,10 @@ pub(super) async fn act(
     live: &Live,
     decided: &Decided,
     memory: &mut Memory,
+    places: &Places,
 ) -> Result<bool, Error> {
-    publish(shared, live, decided).await?;
+    let kind = (ConditionType::DiskReplaced, "DiskReplacement");
+    events::publish_new_reason(shared, live, kind, decided.condition.as_ref(), places).await?;
     let Some(work) = &decided.work else { return Ok(false) };
     let api = api(shared, &live.cluster);
     let Some(fresh) = read::live(&shared.context.client, &api.namespace, &live.cluster.name_any()).await?
@@ -262,25 +265,4 @@ async fn perform(
     shared.context.actions.count(if change == WRITE { "patch" } else { change }, word);
     memory.failure = result.err().map(|error| (change.to_owned(), error.what));
     Ok(memory.failure.is_none())
-}
-
-/// Publishes an Event for each new reason.
-async fn publish(shared: &Shared, live: &Live, decided: &Decided) -> Result<(), Error> {
-    let before =
-        client::verdict::condition(&live.cluster, ConditionType::DiskReplaced).map(|it| it.reason.as_str());
-    let Some(condition) = decided.condition.as_ref().filter(|it| before != Some(it.reason.as_str())) else {
-        return Ok(());
-    };
-    let event = Event {
-        regarding: target(&live.cluster),
-        uid: live.cluster.uid().unwrap_or_default(),
-        warning: !matches!(
-            condition.reason,
-            Reason::Replacing | Reason::Completed | Reason::Cancelled | Reason::Spent
-        ),
-        reason: format!("DiskReplacement{}", condition.reason),
-        note: holdfast_crds::conditions::cut(condition.message.clone(), 1000),
-    };
-    shared.context.write(&act::Action::Event(event)).await?;
-    Ok(())
 }

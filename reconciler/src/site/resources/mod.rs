@@ -5,4 +5,5 @@ pub mod eviction;
 pub(crate) mod monitoring;
 pub(crate) mod objects;
 pub(crate) mod owners;
+pub(crate) mod rpc;
 pub mod secrets;

@@ -1,8 +1,8 @@
 //! The site's Secrets: the RPC secret and the copies of the tokens (N13, N14).
 //!
 //! Source Secrets are copied into immutable ones; Pods use only the copies. The RPC secret is generated
-//! once, where no reference is set, and never a second time once its fingerprint is on the GarageCluster:
-//! a lost one must be put back, since a new one would split the site.
+//! once, where no reference is set, and not again once its fingerprint is on the GarageCluster:
+//! a lost one must be put back, since a new one would split the site. Only a requested change replaces it (Y3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label}
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::{Map, Value, json};
 
+use super::rpc::{self, Rpc};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Pool, SecretKey, Site};
@@ -56,8 +57,7 @@ pub fn shared_config(site: &Site, ready: &Ready) -> Object {
 /// that can only be known then.
 pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
     let secrets = &site.secrets;
-    let own = if secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() };
-    let mut all = BTreeSet::from([own]);
+    let mut all = BTreeSet::from([rpc::name(site)]);
     all.extend(
         [&secrets.rpc, &secrets.admin_token, &secrets.metrics_token]
             .into_iter()
@@ -65,14 +65,14 @@ pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<St
             .chain(secrets.consul.values())
             .map(|key| key.name.clone()),
     );
-    let Some((_, rpc)) = rpc_secret(site, have) else { return all };
+    let Some(rpc) = rpc::read(site, have) else { return all };
     let Ok(values) = credential_values(site, have) else { return all };
     all.insert(names::static_credentials_name(&site.id.name, &revision(&site.id, &rpc, &values)));
     // With a Consul token the configuration itself is in Secrets.
     if let Some(token) = values.iter().find(|value| value.key == "consul-token") {
         let ready = Ready {
             mounted: Mounted { files: Vec::new() },
-            token_key: Some(rpc),
+            token_key: Some(rpc.bytes),
             consul_token: Some(String::from_utf8_lossy(token.bytes).trim().to_owned()),
         };
         all.insert(shared_config(site, &ready).target().name);
@@ -116,27 +116,18 @@ pub fn plan(
     let mut actions = Vec::new();
     let recorded = annotations.get(annotation::cluster::RPC_IDENTITY_SHA256);
 
-    let Some((rpc_name, rpc)) = rpc_secret(site, secrets) else {
+    let rpc_name = rpc::name(site);
+    let Some(rpc) = rpc::read(site, secrets) else {
         return match (&site.secrets.rpc, recorded) {
-            (Some(source), _) => match value(secrets, source) {
-                Some(bytes) => match std::str::from_utf8(bytes).ok().and_then(names::parse_rpc_secret) {
-                    Some(rpc) if recorded.is_none_or(|print| *print == names::rpc_fingerprint(&rpc)) => {
-                        Plan::Making(vec![Action::Create(rpc_object(site, &rpc, Some(source)))])
-                    }
-                    Some(_) => Plan::Refused(format!(
-                        "Secret {} contains a different RPC secret from the one that this site was created \
-                         with; restore the original",
-                        source.name
-                    )),
-                    None => Plan::Refused(format!(
-                        "key {} of Secret {} is not an RPC secret: it must be 64 hexadecimal characters",
-                        source.key, source.name
-                    )),
-                },
-                None => Plan::Refused(format!(
-                    "Secret {} has no key {}, which spec.network.rpcSecretRef names; create it",
-                    source.name, source.key
+            (Some(source), _) => match rpc::of_source(secrets, source) {
+                Ok(rpc) if recorded.is_none_or(|print| *print == names::rpc_fingerprint(&rpc)) => {
+                    Plan::Making(vec![Action::Create(rpc::object(site, &rpc, None))])
+                }
+                Ok(_) => Plan::Refused(format!(
+                    "Secret {} contains a different RPC secret from the one that this site runs with; restore the original",
+                    source.name
                 )),
+                Err(why) => Plan::Refused(why),
             },
             (None, Some(_)) => Plan::Refused(format!(
                 "Secret {} of this site is gone; restore it, and restart no member until then. The operator does not \
@@ -144,30 +135,25 @@ pub fn plan(
                  deleted' in the manual",
                 site.id.rpc_secret()
             )),
-            (None, None) => Plan::Making(vec![Action::Create(rpc_object(site, entropy, None))]),
+            (None, None) => Plan::Making(vec![Action::Create(rpc::object(site, entropy, None))]),
         };
     };
-    let fingerprint = names::rpc_fingerprint(&rpc);
-    if recorded.is_none() && secrets.get(&rpc_name).is_some_and(|secret| is_of_another(&site.id, secret)) {
+    let fingerprint = rpc.fingerprint();
+    if recorded.is_none() && is_of_another(&site.id, rpc.secret) {
         return Plan::Refused(format!(
             "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator continues when \
              Kubernetes has removed the Secret or that owner"
         ));
     }
-    match recorded {
-        Some(print) if *print != fingerprint => {
+    let is_recorded = recorded == Some(&fingerprint);
+    if !is_recorded {
+        if recorded.is_some() && recorded != rpc.replaces {
             return Plan::Refused(format!(
-                "Secret {rpc_name} contains a different RPC secret from the one that this site was created \
-                 with; restore the original"
+                "Secret {rpc_name} contains a different RPC secret from the one that this site runs with; restore the original"
             ));
         }
-        Some(_) => {}
-        None => actions.push(annotate(
-            &site.id,
-            annotations,
-            resource_version,
-            &[(annotation::cluster::RPC_IDENTITY_SHA256, fingerprint)],
-        )),
+        let entry = [(annotation::cluster::RPC_IDENTITY_SHA256, fingerprint)];
+        actions.push(annotate(&site.id, annotations, resource_version, &entry));
     }
 
     let values = match credential_values(site, secrets) {
@@ -177,7 +163,7 @@ pub fn plan(
     let revision = revision(&site.id, &rpc, &values);
     let name = names::static_credentials_name(&site.id.name, &revision);
     if !secrets.contains_key(&name) {
-        actions.push(Action::Create(credentials_object(&site.id, &name, &revision, &values)));
+        actions.push(Action::Create(credentials_object(&site.id, &name, &revision, &rpc, &values)));
         return Plan::Making(actions);
     }
     let sources =
@@ -187,7 +173,7 @@ pub fn plan(
         (annotation::cluster::STATIC_CREDENTIALS_REVISION, revision),
         (annotation::cluster::STATIC_CREDENTIALS_SOURCES, sources),
     ];
-    if recorded.is_some() && wanted.iter().any(|(key, value)| annotations.get(*key) != Some(value)) {
+    if is_recorded && wanted.iter().any(|(key, value)| annotations.get(*key) != Some(value)) {
         actions.push(annotate(&site.id, annotations, resource_version, &wanted));
     }
 
@@ -199,7 +185,7 @@ pub fn plan(
     let mut files = vec![SecretFile {
         volume: "rpc-secret",
         mount: "/secrets/rpc",
-        secret: rpc_name,
+        secret: if copied(&rpc).is_some() { name.clone() } else { rpc_name },
         key: ClusterId::RPC_SECRET_KEY,
         path: "rpc-secret",
         mode: 0o600,
@@ -224,7 +210,7 @@ pub fn plan(
             files.push(SecretFile { volume, mount, secret: name.clone(), key: path, path, mode, env });
         }
     }
-    let token_key = consul_token.is_some().then_some(rpc);
+    let token_key = consul_token.is_some().then_some(rpc.bytes);
     Plan::Ready(Ready { mounted: Mounted { files }, token_key, consul_token }, actions)
 }
 
@@ -243,14 +229,14 @@ pub(crate) fn current_tokens<'a>(
     site: &'a Site,
     secrets: &'a BTreeMap<String, Arc<Secret>>,
 ) -> Option<CurrentTokens<'a>> {
-    let (_, rpc) = rpc_secret(site, secrets)?;
+    let rpc = rpc::read(site, secrets)?;
     let values = credential_values(site, secrets).ok()?;
     let tokens = ["admin-token", "metrics-token"].map(|key| {
         let found = values.iter().find(|value| value.key == key)?;
         Some(StaticCredential { key, source: "", value: found.bytes })
     });
     let present: Vec<_> = tokens.into_iter().flatten().collect();
-    let digest = names::h16(&names::static_credentials_revision(&rpc, &present));
+    let digest = names::h16(&names::static_credentials_revision(&rpc.bytes, &present));
     let [admin, metrics] = tokens.map(|token| token.map(|token| token.value));
     Some(CurrentTokens { admin, metrics, digest, revision: revision(&site.id, &rpc, &values) })
 }
@@ -325,58 +311,51 @@ pub(crate) fn value<'a>(secrets: &'a BTreeMap<String, Arc<Secret>>, key: &Secret
     Some(secrets.get(&key.name)?.data.as_ref()?.get(&key.key)?.0.as_slice())
 }
 
-/// Name and bytes of the site's RPC secret, where it exists and can be read.
-fn rpc_secret(site: &Site, secrets: &BTreeMap<String, Arc<Secret>>) -> Option<(String, [u8; 32])> {
-    let name = if site.secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() };
-    let key = SecretKey { name: name.clone(), key: ClusterId::RPC_SECRET_KEY.to_owned() };
-    let bytes = value(secrets, &key)?;
-    Some((name, names::parse_rpc_secret(std::str::from_utf8(bytes).ok()?)?))
+/// Y3: Pods take a changed RPC secret from the copy of the tokens, which has a new name. A kubelet may keep the old value of an
+/// immutable Secret that was created again.
+fn copied(rpc: &Rpc<'_>) -> Option<String> {
+    rpc.replaces.map(|_| hex::encode(rpc.bytes))
 }
 
-fn revision(id: &ClusterId, rpc: &[u8; 32], values: &[Credential<'_>]) -> String {
+fn revision(id: &ClusterId, rpc: &Rpc<'_>, values: &[Credential<'_>]) -> String {
+    let copied = copied(rpc);
+    let own = copied.iter().map(|it| StaticCredential {
+        key: ClusterId::RPC_SECRET_KEY,
+        source: "",
+        value: it.as_bytes(),
+    });
     let sources: Vec<String> =
         values.iter().map(|v| format!("{}/{}:{}", id.namespace, v.source.name, v.source.key)).collect();
     let credentials: Vec<StaticCredential<'_>> = values
         .iter()
         .zip(&sources)
         .map(|(v, source)| StaticCredential { key: v.key, source, value: v.bytes })
+        .chain(own)
         .collect();
-    names::static_credentials_revision(rpc, &credentials)
-}
-
-fn rpc_object(site: &Site, rpc: &[u8; 32], source: Option<&SecretKey>) -> Object {
-    let id = &site.id;
-    let mut annotations = Map::new();
-    annotations.insert(annotation::cluster::RPC_IDENTITY_SHA256.into(), names::rpc_fingerprint(rpc).into());
-    if let Some(source) = source {
-        annotations.insert(
-            annotation::cluster::RPC_IDENTITY_SOURCE.into(),
-            format!("{}/{}:{}", id.namespace, source.name, source.key).into(),
-        );
-    }
-    secret_object(
-        id,
-        &if source.is_some() { id.rpc_secret_snapshot() } else { id.rpc_secret() },
-        &labels::cluster(id),
-        &annotations,
-        &json!({ ClusterId::RPC_SECRET_KEY: hex::encode(rpc) }),
-    )
+    names::static_credentials_revision(&rpc.bytes, &credentials)
 }
 
 /// garage-operator refuses a copy without its revision (N82).
-fn credentials_object(id: &ClusterId, name: &str, revision: &str, values: &[Credential<'_>]) -> Object {
+fn credentials_object(
+    id: &ClusterId,
+    name: &str,
+    revision: &str,
+    rpc: &Rpc<'_>,
+    values: &[Credential<'_>],
+) -> Object {
     let mut labels = labels::cluster(id);
     labels.insert(label::STATIC_CREDENTIALS_SNAPSHOT.into(), "true".into());
     let data: Map<String, Value> = values
         .iter()
         .map(|value| (value.key.to_owned(), String::from_utf8_lossy(value.bytes).into_owned().into()))
+        .chain(copied(rpc).map(|it| (ClusterId::RPC_SECRET_KEY.to_owned(), it.into())))
         .collect();
     let annotations =
         Map::from_iter([(annotation::cluster::STATIC_CREDENTIALS_REVISION.to_owned(), revision.into())]);
     secret_object(id, name, &labels, &annotations, &data.into())
 }
 
-fn secret_object(
+pub(super) fn secret_object(
     id: &ClusterId,
     name: &str,
     labels: &Map<String, Value>,

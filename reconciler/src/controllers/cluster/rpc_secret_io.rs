@@ -1,0 +1,87 @@
+//! The I/O of a change of the RPC secret: reads the keys, writes its status and performs its actions.
+
+use holdfast_crds::buckets::{GarageKey, Name};
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::requests::Disruptive;
+use holdfast_crds::status::Time;
+use holdfast_crds::v1beta2::GarageCluster;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::{Api, ResourceExt as _};
+
+use super::memory::Memory;
+use super::read::{self, Live};
+use super::{Error, Shared, events};
+use crate::node_names::Places;
+use crate::rpc_secret::{self, Decision, Facts, Keys};
+use crate::site::{self, SitePlan};
+use crate::status::Parts;
+
+/// Decides the next step, and adds it to this reconcile's status write.
+pub(super) async fn decide(
+    shared: &Shared,
+    site: &site::Input<'_>,
+    plan: &SitePlan,
+    memory: &Memory,
+    parts: &mut Parts,
+    now: Time,
+) -> Result<Decision, Error> {
+    let view = &site.observation.kubernetes;
+    let facts = Facts { site, paused: memory.paused(view, plan, now.timestamp()), keys: None, now };
+    let mut decision = rpc_secret::step(&facts);
+    if decision.needs_keys {
+        let keys = read_keys(shared, &view.cluster).await;
+        let keys = keys.map_err(|error| format!("the GarageKeys could not be listed ({error})"));
+        decision = rpc_secret::step(&Facts { keys: Some(&keys), ..facts });
+    }
+    parts.remember("rpcSecretChange", decision.record.as_ref()).map_err(Error::Status)?;
+    parts.set_or_remove(ConditionType::RpcSecretChanged, decision.condition.clone());
+    Ok(decision)
+}
+
+async fn read_keys(shared: &Shared, cluster: &GarageCluster) -> kube::Result<Keys> {
+    let (client, site) = (&shared.context.client, Name::of(cluster));
+    let list = async |namespace: Option<&str>, resource: ApiResource| {
+        let api: Api<DynamicObject> = match namespace {
+            Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
+            None => Api::all_with(client.clone(), &resource),
+        };
+        match api.list(&ListParams::default()).await {
+            // Without the CRD there is no such object.
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
+            result => result.map(|list| list.items),
+        }
+    };
+    let mut keys = Vec::new();
+    for namespace in shared.context.namespaces() {
+        keys.extend(list(namespace, ApiResource::erase::<GarageKey>(&())).await?);
+    }
+    let clusters = list(Some(&site.namespace), ApiResource::erase::<GarageCluster>(&())).await?;
+    Ok(Keys::at_risk(&site, &clusters, keys))
+}
+
+/// Performs the actions after the status write, up to the first that fails. Returns whether the next step is due at once.
+pub(super) async fn act(
+    shared: &Shared,
+    live: &Live,
+    decision: &Decision,
+    places: &Places,
+) -> Result<bool, Error> {
+    let kind = (ConditionType::RpcSecretChanged, "RpcSecret");
+    events::publish_new_reason(shared, live, kind, decision.condition.as_ref(), places).await?;
+    if decision.actions.is_empty() {
+        return Ok(decision.record.as_ref() != live.cluster.rpc_secret_change());
+    }
+    // A withdrawal may have been stored since the cluster was read.
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    let fresh = read::live(&shared.context.client, &namespace, &name).await?;
+    if fresh.is_some_and(|it| live.has_same_requests(&it, Disruptive::Maintenance)) {
+        for action in &decision.actions {
+            let is_done = shared.context.write(action).await?.executed();
+            tracing::info!(cluster = name, action = action.name(), is_done, "change of the RPC secret");
+            if !is_done {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
