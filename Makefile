@@ -44,14 +44,14 @@ ci: ## Run the second tier: the linter, slow tests and the cluster suites (PART=
 	@tests/run.sh ci $(PART)
 
 # These suites print measurements, so they get an unmodified Garage.
-MEASURES := $(filter buckets_benchmark recovery standalone_long_queue standalone_sizes,$(NAME))
+MEASURES := $(filter buckets_benchmark refill_speed standalone_long_queue standalone_sizes,$(NAME))
 
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests of a TIER or that match TEST: make suite NAME=service TEST=a_disk_is; without NAME, list them
 ifdef NAME
 	@tests/needs.sh ci
 	@tests/assets.sh $(if $(MEASURES),demo)
-	@$(if $(filter recovery,$(NAME)),tests/assets.sh bench)$(if $(filter cert_manager,$(NAME)),tests/assets.sh cert-manager)
+	@$(if $(filter refill_speed,$(NAME)),tests/assets.sh bench)$(if $(filter cert_manager,$(NAME)),tests/assets.sh cert-manager)
 endif
 	@HOLDFAST_CHEAP_ARGON2=$(if $(MEASURES),,1) HOLDFAST_TIER=$(TIER) tests/suite.sh $(NAME) -- $(TEST)
 
@@ -109,7 +109,7 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 .PHONY: bench-recovery
 bench-recovery:
 	@tests/assets.sh bench
-	@HOLDFAST_PROGRAM=$(PROGRAM) tests/suite.sh recovery -- --nocapture
+	@HOLDFAST_PROGRAM=$(PROGRAM) tests/suite.sh refill_speed -- --nocapture
 
 .PHONY: bench-buckets
 bench-buckets: ## Measure only buckets and keys, with an optimized build or PROGRAM (BUCKETS=50 limits the sizes)
@@ -194,8 +194,8 @@ soak-proofs:
 soak-waits:
 	tests/suite.sh production_waits
 
-soak-rebuilds:
-	tests/suite.sh rebuild
+soak-restores:
+	tests/suite.sh restore
 
 soak-rolling:
 	tests/suite.sh rolling_rebuild

@@ -3,49 +3,23 @@
 //! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once.
 
 pub mod buckets;
-pub mod claims;
-pub mod cluster_status;
 mod compat;
-pub mod conditions;
-pub mod content;
-pub mod convert;
-pub mod crd;
-pub mod databases;
-pub mod destructive;
-pub mod disks;
-pub mod disruption;
-pub mod explain;
-pub mod extras;
-pub mod factor;
-pub mod health;
 pub mod ids;
-pub mod json;
-pub mod lenient;
 pub mod lint;
-pub mod manifest;
-pub mod merge;
 pub mod names;
-pub mod node;
-pub mod operation;
-pub mod placement;
-pub mod rebuild;
-pub mod reference;
-pub mod removal;
-pub mod replace_disk;
-pub mod requests;
-pub mod rollout;
-pub mod rpc_secret;
-pub mod running;
-pub mod schedule;
-pub mod schema;
-pub mod shell;
-pub mod snapshots;
-pub mod spec;
-pub mod start;
-pub mod status;
-pub mod support;
-pub mod units;
-pub mod v1beta1;
-pub mod v1beta2;
+mod operations;
+mod reports;
+mod resources;
+mod storage;
+mod text;
 pub mod validate;
-pub mod version;
+
+pub use operations::{
+    content, factor, operation, rebuild, removal, replace_disk, requests, rollout, rpc_secret, schedule,
+};
+pub use reports::{
+    cluster_status, conditions, databases, disruption, explain, health, running, snapshots, status,
+};
+pub use resources::{convert, crd, extras, merge, node, reference, schema, spec, support, v1beta1, v1beta2};
+pub use storage::{claims, destructive, disks, placement, start};
+pub use text::{json, lenient, manifest, shell, units, version};

@@ -40,7 +40,8 @@ fn the_charts_list_of_annotations_is_up_to_date() {
 #[test]
 fn the_charts_list_of_removal_annotations_is_up_to_date() {
     let keys: Vec<_> = RemovalRequestKind::all().map(|kind| format!("- {}\n", kind.key())).collect();
-    let list = format!("# Generated from crds/src/requests/table.rs. Do not edit.\n{}", keys.concat());
+    let list =
+        format!("# Generated from crds/src/operations/requests/table.rs. Do not edit.\n{}", keys.concat());
     assert_up_to_date("charts/garage-holdfast/files/removal-annotations.yaml", &list);
 }
 

@@ -30,7 +30,7 @@
 //! act      maintenance, rollout, members, then one repair         act          actions are data, performed in one place
 //! ```
 //!
-//! The admission webhook has already validated the request annotations, which `crds/src/requests/table.rs` lists.
+//! The admission webhook has already validated the request annotations, which `crds/src/operations/requests/table.rs` lists.
 //! [`maintenance::hold`] handles `node-local-out-of-service`, and [`maintenance::refill`] handles `node-local-replace-identity`.
 //! Each records its intent in one reconciliation and acts in a later one, on fresh facts.
 //!
@@ -43,43 +43,31 @@
 //! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
 
 pub mod act;
-pub mod admission;
 mod backend;
 mod buckets;
-pub mod caches;
 #[doc(hidden)]
 pub mod client;
-pub mod clock;
 mod compat;
-pub mod content;
 pub mod controllers;
-pub mod disruption;
-mod factor;
-mod finalizers;
 pub mod garage;
-pub mod health;
-pub mod last_check;
-pub mod lease;
-pub mod load;
-pub mod maintenance;
 mod node_names;
 pub mod observe;
-pub mod operate;
 mod operations;
-pub mod proof;
-mod proof_input;
-mod rebuild;
-#[doc(hidden)]
-pub mod replace_disk;
-pub mod requeue;
-pub mod rollout;
-mod rpc_secret;
+mod read;
 pub mod site;
-mod spans;
+pub mod site_plan;
 pub mod status;
-mod status_merge;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
+mod utilities;
+
+#[doc(hidden)]
+pub use operations::replace_disk;
+use operations::{conflicts, factor, proof_input, rebuild, removal, rpc_secret};
+pub use operations::{content, disruption, health, last_check, maintenance, proof, rollout};
+pub use read::{caches, load};
+pub use utilities::{admission, clock, lease, requeue};
+use utilities::{finalizers, spans, status_merge};
 
 pub use backend::{awaits_new_templates, empty_claim};
 pub use compat::*;

@@ -313,7 +313,7 @@ pub enum Command {
   # Remove a member whose machine is dead
   kubectl holdfast remove -n objects site-a site-a-storage-3 --lost")]
     #[command(override_usage = "kubectl holdfast remove [OPTIONS] [CLUSTER] <MEMBER>")]
-    Remove(crate::remove::Arguments),
+    Remove(crate::removal::Arguments),
     /// Raise the replication factor. Clients are not served for a while
     ///
     /// Sets the annotation raise-replication-factor together with spec.replication.factor, and adds the members that the default group

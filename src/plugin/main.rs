@@ -5,16 +5,13 @@
 #[cfg(test)]
 mod advice_tests;
 mod backend;
-mod cancel;
 mod cli;
 mod cluster;
-mod content;
 mod diagnose;
 #[cfg(test)]
 #[path = "../disks/mod.rs"]
 mod disks;
 mod explain;
-mod factor;
 #[cfg(test)]
 #[path = "../../reconciler/src/testing/fixtures/objects.rs"]
 mod fixtures;
@@ -23,20 +20,19 @@ mod generate;
 mod helper_pod;
 mod migrate;
 mod operands;
+mod operations;
 mod operator;
 #[path = "../proxy.rs"]
 mod proxy;
-mod rebuild;
 mod refill;
-mod remove;
-mod replace_disk;
 mod report;
 mod request;
 mod restore;
 mod table;
 mod verdict;
 mod wait;
-mod withdraw;
+
+use operations::{cancel, content, factor, rebuild, removal, replace_disk, withdraw};
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -202,7 +198,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Cancel(arguments) => Box::pin(cancel::run(&api, &arguments)).await,
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Rebuild(arguments) => Box::pin(rebuild::run(&api, &arguments)).await,
-        Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
+        Command::Remove(arguments) => Box::pin(removal::run(&api, &arguments)).await,
         Command::RaiseFactor(arguments) => Box::pin(factor::run(&api, &arguments)).await,
         Command::Verify { of, content: true, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());

@@ -17,7 +17,7 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
         Goal::Hold => hold(site),
         Goal::Release => release(site),
         Goal::Replacement => replacement(site),
-        Goal::Removal => crate::remove::verdict(site),
+        Goal::Removal => crate::removal::verdict(site),
         Goal::ReplaceDisk => crate::replace_disk::verdict(site),
         Goal::Rebuild => crate::rebuild::verdict(site),
         Goal::Factor => crate::factor::verdict(site),

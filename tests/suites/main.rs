@@ -26,11 +26,11 @@ mod operate;
 mod ordinary;
 mod proof;
 mod protection;
-mod rebuild;
-mod recovery;
 mod refill;
+mod refill_speed;
 mod removal;
 mod replace_disk;
+mod restore;
 mod rolling_rebuild;
 mod rollouts;
 mod service;
@@ -67,7 +67,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("rolling_rebuild", rolling_rebuild::suite()),
         ("buckets", buckets::suite()),
         ("content", content::suite()),
-        ("rebuild", rebuild::suite()),
+        ("restore", restore::suite()),
         ("removal", removal::suite()),
         ("access", access::suite()),
         ("standalone", standalone::suite()),
@@ -88,7 +88,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("clients", clients::suite()),
         ("disk_failures", disk_failures::suite()),
         ("proof", proof::suite()),
-        ("recovery", recovery::suite()),
+        ("refill_speed", refill_speed::suite()),
         ("snapshots", snapshots::suite()),
         ("soak", soak::suite()),
         ("unverified_hold", unverified_hold::suite()),

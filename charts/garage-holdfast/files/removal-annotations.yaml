@@ -1,3 +1,3 @@
-# Generated from crds/src/requests/table.rs. Do not edit.
+# Generated from crds/src/operations/requests/table.rs. Do not edit.
 - garage.rajsingh.info/drain
 - garage.rajsingh.info/acknowledge-lost-source

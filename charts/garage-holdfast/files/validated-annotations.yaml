@@ -1,4 +1,4 @@
-# Generated from crds/src/requests/table.rs. Do not edit.
+# Generated from crds/src/operations/requests/table.rs. Do not edit.
 - garage.rajsingh.info/verify-redundancy
 - garage.rajsingh.info/node-local-out-of-service
 - garage.rajsingh.info/node-local-out-of-service-acknowledge-unverified

@@ -1,15 +1,15 @@
-//! The module that was split into [`crate::site`], [`crate::operate`] and the node-local backend. Its planners took only pool
+//! The module that was split into [`crate::site`], [`crate::site_plan`] and the node-local backend. Its planners took only pool
 //! members; here they still do.
 
 use jiff::Timestamp;
 
 use crate::backend::node_local::roster;
 pub use crate::backend::node_local::{disks, gate, membership};
-pub use crate::operate::{keep, secrets_to_read, step};
 use crate::site::members::member::Roster;
 pub use crate::site::{
     Incarnation, Input, Memory, PoolStep, Settings, image, lifecycle, model as site, record, secrets, spec,
 };
+pub use crate::site_plan::{keep, secrets_to_read, step};
 use membership::Members;
 
 /// For planners that neither explain why a member is missing nor assign roles.

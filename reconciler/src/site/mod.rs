@@ -1,7 +1,7 @@
 //! What every site has, whichever backend runs its members: the spec, Secrets, configuration, Services, the layout, refill speed
 //! and the status.
 //!
-//! The planners here are pure functions from a `Roster` to actions. [`crate::operate`] calls them in order.
+//! The planners here are pure functions from a `Roster` to actions. [`crate::site_plan`] calls them in order.
 //!
 //! A module uses only those above it:
 //!
@@ -87,7 +87,7 @@ pub struct Incarnation {
     pub address: std::net::IpAddr,
 }
 
-/// What [`step`](crate::operate::step) decides from.
+/// What [`step`](crate::site_plan::step) decides from.
 pub struct Input<'a> {
     /// What this reconcile saw.
     pub observation: &'a Observation,
@@ -101,7 +101,7 @@ pub struct Input<'a> {
     pub entropy: &'a [u8; 32],
 }
 
-/// What [`step`](crate::operate::step) decided.
+/// What [`step`](crate::site_plan::step) decided.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SitePlan {
     /// The actions, in order. Each is safe on its own, so the rest may continue after a failure.

@@ -55,5 +55,5 @@ fn fewer_than_ten_lines_outside_of_the_backends_ask_for_the_kind_of_a_member() {
     }
     assert!(inside > 0, "the search finds nothing");
     assert!(outside.len() < 10, "ask the member's backend instead: {outside:#?}");
-    assert_eq!(outside.iter().find(|line| line.starts_with("reconciler/src/maintenance")), None);
+    assert_eq!(outside.iter().find(|line| line.starts_with("reconciler/src/operations/maintenance")), None);
 }

@@ -8,7 +8,7 @@ use super::imports::{Imports, in_cycles};
 const LAYERS: [(&str, &[&str]); 5] = [
     ("utilities", &["spans", "clock", "requeue", "status_merge", "finalizers", "lease", "admission"]),
     ("access to Garage and Kubernetes", &["garage", "act", "caches", "observe"]),
-    ("running a site", &["rollout", "site", "backend", "operate", "load"]),
+    ("running a site", &["rollout", "site", "backend", "site_plan", "load"]),
     (
         "decisions",
         &[
@@ -17,12 +17,13 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "content",
             "last_check",
             "disruption",
-            "operations",
+            "conflicts",
             "proof_input",
             "factor",
             "node_names",
             "status",
             "maintenance",
+            "removal",
             "rebuild",
             "client",
             "replace_disk",
@@ -58,7 +59,8 @@ fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
 /// They are re-exported at the root of the crate, where they would bypass the check above.
 #[test]
 fn the_reconciler_does_not_use_its_own_old_paths() {
-    let old = ["controller", "hold", "pace", "pool", "reading", "refill", "service", "serviced", "sim"];
+    let old =
+        ["controller", "hold", "operate", "pace", "pool", "reading", "refill", "service", "serviced", "sim"];
     for (module, paths) in &Imports::of_the_reconciler().0 {
         let found = paths.iter().find(|path| path.first().is_some_and(|first| old.contains(&first.as_str())));
         assert_eq!(found, None, "in {}", module.join("::"));

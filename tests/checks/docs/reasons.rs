@@ -68,7 +68,7 @@ fn every_reason_is_set_by_the_operator() {
         })
         .map(|(_, text)| production_code(text))
         .collect();
-    let enums = declared(&files["crds/src/conditions.rs"]);
+    let enums = declared(&files["crds/src/reports/conditions.rs"]);
     assert!(enums.iter().map(|(_, reasons)| reasons.len()).sum::<usize>() > 80, "{enums:?}");
     let promised = enums.iter().flat_map(|(of, reasons)| reasons.iter().map(move |reason| (*of, *reason)));
     let unset: Vec<String> = promised
@@ -77,7 +77,7 @@ fn every_reason_is_set_by_the_operator() {
         .collect();
     assert_eq!(
         unset, [""; 0],
-        "set by nothing: set them, or take them out of crds/src/conditions.rs and explain.rs"
+        "set by nothing: set them, or take them out of crds/src/reports/conditions.rs and explain.rs"
     );
 }
 

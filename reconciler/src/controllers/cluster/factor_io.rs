@@ -22,7 +22,7 @@ use crate::site::members::disk_check::FoundBlocks;
 use crate::site::updates::factor_change::Mode;
 use crate::site::{self, SitePlan};
 use crate::status::Parts;
-use crate::{backend, load, maintenance, operations, proof};
+use crate::{backend, conflicts, load, maintenance, proof};
 
 /// What only this planner is shown.
 #[derive(Default)]
@@ -99,7 +99,7 @@ pub(super) fn decide(
         garage: input.seen.garage.as_ref().unwrap_or(&observation.garage),
         members,
         has_templates: pools.rolling.as_ref().is_some_and(|rolling| rolling.members.is_some()),
-        conflict: operations::conflicting(view).map(|busy| busy.what),
+        conflict: conflicts::conflicting(view).map(|busy| busy.what),
         running: pools.running.as_ref().map(|running| running.replication_factor),
         is_managed: pools.rolling.is_some(),
         has_closed_pod: view.pods.iter().any(|pod| site::pods::is_closed(pod)),

@@ -40,8 +40,7 @@ pub(super) async fn observe(
             let site = proof_input::for_proof(&view, &memory.pool);
             let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
             let proving = proof::needs_peer_views(&site, previous);
-            let serving =
-                maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
+            let serving = maintenance::subject(&view.cluster).is_some() || crate::removal::is_active(&view);
             // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
             // node.
             let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());

@@ -27,7 +27,8 @@ use crate::requeue::{ACTIVE, AFTER_ACTION};
 use crate::site::resources::eviction;
 use crate::status::Parts;
 use crate::{
-    disruption, factor, load, maintenance, operate, operations, proof, proof_input, rollout, rpc_secret, site,
+    conflicts, disruption, factor, load, maintenance, proof, proof_input, rollout, rpc_secret, site,
+    site_plan,
 };
 
 /// When the next reconcile is due.
@@ -94,7 +95,7 @@ pub(super) async fn run(
     if let Some(next) =
         decided.parts.applied_to(&live.cluster, &live.raw["status"], now).filter(|_| decided.is_evaluated)
     {
-        shared.metrics.operations(&namespace, &name, operations::activities(&next, view));
+        shared.metrics.operations(&namespace, &name, conflicts::activities(&next, view));
         let (parts, memory) = (&mut decided.parts, &mut memory.replace_disk);
         decided.disk =
             Box::pin(replace_disk_io::decide(shared, &next, view, parts, memory, Time::new(now))).await?;
@@ -147,7 +148,7 @@ async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error>
     let (client, settings) = (&shared.context.client, &shared.settings.pools);
     let view =
         load::deleted(live.cluster.clone(), &shared.stores, client, settings).await.map_err(Error::Load)?;
-    let actions = operate::on_deletion(&view, settings);
+    let actions = site_plan::on_deletion(&view, settings);
     let mut next = Next::Idle;
     for action in &actions {
         let is_done = shared.context.write(action).await?.executed();
@@ -169,7 +170,7 @@ struct Decided {
     is_evaluated: bool,
     disruption: Option<disruption::DisruptionDecision>,
     rollout: Option<rollout::RolloutDecision>,
-    removal: maintenance::removal::Outcome,
+    removal: crate::removal::Outcome,
     factor: factor::Decision,
     rpc_secret: rpc_secret::Decision,
     disk: replace_disk_io::Decided,
@@ -198,7 +199,7 @@ async fn decide(
         settings: &shared.settings.pools,
         entropy: &entropy,
     };
-    let mut pools = operate::step(&input, now);
+    let mut pools = site_plan::step(&input, now);
 
     let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
@@ -231,8 +232,8 @@ async fn decide(
     }
 
     let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
-    let context = maintenance::removal::Context { service: next_service, timings: &settings.timings };
-    let removal = maintenance::removal::plan(&maintained, &context, Time::new(now));
+    let context = crate::removal::Context { service: next_service, timings: &settings.timings };
+    let removal = crate::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
     let mut disruption =
@@ -253,7 +254,7 @@ async fn decide(
 
     // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
-        let awaiting_proof = operations::awaiting_proof(
+        let awaiting_proof = conflicts::awaiting_proof(
             &live.cluster,
             proof.redundancy.as_ref(),
             proof.condition.as_ref().map(|it| it.reason),

@@ -5,8 +5,8 @@ use holdfast_crds::conditions::ConditionType;
 use super::read::Live;
 use super::{Error, Shared, events};
 use crate::act::{Clients, Endpoints};
-use crate::maintenance::removal::Outcome;
 use crate::node_names::Places;
+use crate::removal::Outcome;
 use crate::status::Parts;
 
 /// Puts the outcome into the one status write of this reconciliation.

@@ -24,7 +24,7 @@ use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
 use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, RolloutDecision};
 use crate::status::Parts;
-use crate::{disruption, load, operations, proof, site};
+use crate::{conflicts, disruption, load, proof, site};
 
 /// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
 #[derive(Debug, Clone, Default)]
@@ -68,7 +68,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// is asked.
 pub(super) async fn read_named_pod(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
     let record = view.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
-    let Some((record, pod)) = record.and_then(|record| Some((record, operations::named_by_roll(view)?)))
+    let Some((record, pod)) = record.and_then(|record| Some((record, conflicts::named_by_roll(view)?)))
     else {
         return NamedPod::Gone;
     };

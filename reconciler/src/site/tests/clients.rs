@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::world::{World, id, now};
 use crate::act::Kind;
 use crate::observe::{GarageView, Observation, PeerView, Silence};
-use crate::operate::step;
 use crate::site::resources::clients::{Seen, is_unsure};
 use crate::site::{Input, SitePlan};
+use crate::site_plan::step;
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::{Garage, GarageVersion};
 

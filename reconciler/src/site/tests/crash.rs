@@ -268,9 +268,9 @@ fn a_reconcile_reads_only_the_secrets_that_the_site_names() {
     world.settle();
     let view = world.observe().kubernetes;
     let none = std::collections::BTreeMap::new();
-    let first = crate::operate::secrets_to_read(&view.cluster, &world.settings, &none);
+    let first = crate::site_plan::secrets_to_read(&view.cluster, &world.settings, &none);
     assert_eq!(first.iter().collect::<Vec<_>>(), ["site-a-admin", "site-a-rpc-secret"]);
-    let second = crate::operate::secrets_to_read(&view.cluster, &world.settings, &view.secrets);
+    let second = crate::site_plan::secrets_to_read(&view.cluster, &world.settings, &view.secrets);
     assert!(second.contains("site-a-credentials-7b5744d04e99a2f3"));
     assert_eq!(second.len(), 3);
 }

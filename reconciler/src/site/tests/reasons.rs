@@ -128,7 +128,7 @@ fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
         world.edit(Kind::GarageNode, name, |n| {
             n["metadata"]["annotations"]["garage.rajsingh.info/operator-suspended"] = value.into();
         });
-        let conflict = crate::operations::conflicting(&world.observe().kubernetes);
+        let conflict = crate::conflicts::conflicting(&world.observe().kubernetes);
         assert_eq!(conflict.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
         let pools = world.plan().condition.unwrap();
         assert_eq!(pools.reason == PoolsReason::Suspended, suspended, "{value:?}: {}", pools.message);
@@ -637,7 +637,7 @@ fn what_the_api_server_refuses_is_reported_in_the_next_reconcile() {
         settings: &world.settings,
         entropy: &[0; 32],
     };
-    let condition = crate::operate::step(&input, crate::testing::sim::pools::now()).condition.unwrap();
+    let condition = crate::site_plan::step(&input, crate::testing::sim::pools::now()).condition.unwrap();
     assert_eq!(condition.reason, PoolsReason::ConfigurationInvalid);
     assert!(condition.message.contains("refuses DaemonSet objects/x: a label is invalid"));
 }

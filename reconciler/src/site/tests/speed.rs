@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use super::world::{World, id, now};
 use crate::act::{Action, Kind};
 use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence};
-use crate::operate::step;
 use crate::site::{Input, SitePlan};
+use crate::site_plan::step;
 
 const MEMBER: u8 = 0x33;
 

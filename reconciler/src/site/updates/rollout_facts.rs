@@ -55,7 +55,7 @@ pub(crate) fn read(
         by_hand: site.by_hand,
         upgrade: upgrade::read(members, observation),
         written_nodes: written_nodes(site),
-        // `operate::step` reads them, also for a site that is not operated.
+        // `site_plan::step` reads them, also for a site that is not operated.
         tokens: None,
         restart: restart(members, observation),
     }

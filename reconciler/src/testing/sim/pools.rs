@@ -18,10 +18,10 @@ use crate::observe::{
     LayoutParameters, NodeState, NotObserved, Observation, Partition, PeerView, Requests, Role, StagedChange,
     Worker, WorkerState, ZoneRedundancy,
 };
-use crate::operate::step;
 use crate::site::members::identity;
 use crate::site::runtime::speed;
 use crate::site::{Input, Memory, Settings, SitePlan, recovery};
+use crate::site_plan::step;
 use crate::status::{Parts, plan as plan_status};
 
 pub const NAMESPACE: &str = "objects";

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::{NODES, objects, reported};
 use crate::act::{Action, Kind};
 use crate::observe::Role;
-use crate::operate::step;
 use crate::site::Input;
 use crate::site::updates::adoption;
+use crate::site_plan::step;
 use crate::testing::sim::pools::{World, now};
 
 const SITE: &str = include_str!("../../../../../tests/fixtures/migration/site.yaml");

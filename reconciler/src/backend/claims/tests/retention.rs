@@ -63,7 +63,7 @@ fn delete(world: &mut World, others: &[&str]) {
         cluster["metadata"]["finalizers"].as_array_mut().unwrap().extend(others.iter().map(|it| json!(it)));
     });
     for _ in 0..3 {
-        for action in crate::operate::on_deletion(&world.kubernetes(), &world.settings) {
+        for action in crate::site_plan::on_deletion(&world.kubernetes(), &world.settings) {
             world.perform(&action);
         }
     }

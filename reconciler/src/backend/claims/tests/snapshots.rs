@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::{FIRST, NODES, edit, objects, reported};
 use crate::act::Kind;
 use crate::observe::{Partition, Worker, WorkerState};
-use crate::operate::step;
 use crate::site::members::identity;
 use crate::site::{Input, Memory};
+use crate::site_plan::step;
 use crate::testing::sim::pools::{NAME, World, now};
 
 const FIELD: &str = "metadataAutoSnapshotInterval";

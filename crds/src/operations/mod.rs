@@ -1,0 +1,12 @@
+//! The request and the record of each operation, and the table that says which may run beside which.
+
+pub mod content;
+pub mod factor;
+pub mod operation;
+pub mod rebuild;
+pub mod removal;
+pub mod replace_disk;
+pub mod requests;
+pub mod rollout;
+pub mod rpc_secret;
+pub mod schedule;

@@ -1,0 +1,13 @@
+//! The custom resources, their schemas and their conversion.
+
+pub mod convert;
+pub mod crd;
+pub mod extras;
+pub mod merge;
+pub mod node;
+pub mod reference;
+pub mod schema;
+pub mod spec;
+pub mod support;
+pub mod v1beta1;
+pub mod v1beta2;

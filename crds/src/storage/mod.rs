@@ -1,0 +1,7 @@
+//! The members' disks and volumes, and what must not happen to them.
+
+pub mod claims;
+pub mod destructive;
+pub mod disks;
+pub mod placement;
+pub mod start;

@@ -1,0 +1,8 @@
+//! Reads and writes text: JSON, manifests, shell words, quantities and versions.
+
+pub mod json;
+pub mod lenient;
+pub mod manifest;
+pub mod shell;
+pub mod units;
+pub mod version;

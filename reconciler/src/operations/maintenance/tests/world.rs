@@ -1,0 +1,580 @@
+//! A three-node site with its Kubernetes objects and Garage processes, and the reconciler running against both.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::databases::DatabaseRecord;
+use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
+use holdfast_crds::status::{Redundancy, Verification};
+use k8s_openapi::api::core::v1::{Node, Pod};
+use serde_json::{Value, json};
+
+use super::super::*;
+use crate::act::Kind;
+use crate::backend::LiveObjects;
+use crate::node_names::Places;
+use crate::observe::Observation;
+use crate::site::tests::world::{NAME, World as Kube, id};
+use crate::status::{Parts, plan as plan_status};
+use crate::testing::fixtures::faults::Fault;
+use crate::testing::fixtures::layout::Garage;
+use crate::{proof, site};
+
+/// The machine that is serviced, and the two that stay.
+pub const SERVICED: &str = "kn-3";
+pub const MEMBER: &str = "fast/kn-3";
+pub const STAYS: [&str; 2] = ["kn-1", "kn-2"];
+/// The identity that a new disk gets.
+pub const NEW: u8 = 0xc3;
+
+/// The member on that machine, on a site with a default group.
+const ON_CLAIMS: &str = "site-a-storage-2";
+
+/// What runs the members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backend {
+    Pool,
+    Claims,
+}
+
+pub fn old() -> NodeId {
+    id(0x33)
+}
+
+/// What an administrator waits for next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wish {
+    /// To be told that the disk may be touched.
+    Safe,
+    /// To be told which identity came back.
+    Named,
+    /// That the identity is replaced.
+    Replaced,
+    /// That nothing is left to do.
+    Done,
+}
+
+#[derive(Clone)]
+pub struct World {
+    pub backend: Backend,
+    pub kube: Kube,
+    pub garage: Garage,
+    pub now: i64,
+    /// The layout version on which every object was found on every node.
+    pub proven: Option<u64>,
+    /// What the proof has recorded of the nodes' databases.
+    pub databases: Vec<DatabaseRecord>,
+    pub wish: Wish,
+    /// The test stopped a second node, so the operator is not responsible for the quorum.
+    pub second_failure: bool,
+    /// The Kubernetes Node is off, and its kubelet with it.
+    pub off: Option<String>,
+    /// The administrator does nothing for now.
+    pub admin_is_idle: bool,
+    /// The Pods that the watch saw end.
+    pub ended: Vec<String>,
+    /// When each process was up last.
+    seen: BTreeMap<NodeId, i64>,
+}
+
+fn time(now: i64) -> jiff::Timestamp {
+    jiff::Timestamp::from_second(1_800_000_000 + now).unwrap()
+}
+
+impl World {
+    /// A settled, proven site on which nothing is asked for.
+    pub fn new() -> Self {
+        Self::on(Backend::Pool)
+    }
+
+    pub fn on(backend: Backend) -> Self {
+        static SETTLED: [OnceLock<Kube>; 2] = [OnceLock::new(), OnceLock::new()];
+        let kube = SETTLED[backend as usize].get_or_init(|| {
+            let make = if backend == Backend::Pool { Kube::new } else { Kube::on_claims };
+            let mut kube = make(&["kn-1", "kn-2", "kn-3"]);
+            kube.settle();
+            kube
+        });
+        let kube = kube.clone();
+        let ids: Vec<NodeId> = kube.running().into_iter().map(|(_, id)| id).collect();
+        let garage = Garage::settled(kube.layout.version.0, &kube.layout.roles, &ids);
+        let proven = Some(kube.layout.version.0);
+        let mut world = Self {
+            backend,
+            kube,
+            garage,
+            now: 0,
+            proven,
+            databases: Vec::new(),
+            wish: Wish::Safe,
+            second_failure: false,
+            off: None,
+            admin_is_idle: false,
+            ended: Vec::new(),
+            seen: BTreeMap::new(),
+        };
+        world.heartbeats(-3600);
+        world
+    }
+
+    // ---- what is so
+
+    /// Kubelets report when something changed, which has been so since then, and every five minutes.
+    fn heartbeats(&mut self, since: i64) {
+        let (off, now) = (self.off.clone(), time(self.now));
+        for (name, node) in self.kube.map::<Node>(Kind::Node) {
+            let wanted = if off.as_ref() == Some(&name) { "Unknown" } else { "True" };
+            let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
+            let ready = conditions.and_then(|all| all.first()).filter(|condition| condition.status == wanted);
+            let reported = ready.and_then(|condition| condition.last_heartbeat_time.as_ref());
+            if reported.is_some_and(|at| wanted != "True" || now.duration_since(at.0).as_secs() < 300) {
+                continue;
+            }
+            let changed = ready.and_then(|condition| condition.last_transition_time.as_ref());
+            let changed = changed.map_or_else(|| time(since), |at| at.0).to_string();
+            self.kube.edit(Kind::Node, &name, |node| {
+                node["status"]["conditions"] = json!([{"type": "Ready", "status": wanted,
+                    "lastHeartbeatTime": now.to_string(), "lastTransitionTime": changed}]);
+            });
+        }
+    }
+
+    /// Time goes on: kubelets and controllers, processes, gossip.
+    pub fn advance(&mut self, seconds: i64) {
+        self.now += seconds;
+        self.heartbeats(self.now);
+        // A Pod of a machine that is off stays as it is: nobody there confirms its end.
+        if self.off.as_deref() != Some(SERVICED) {
+            self.kube.controllers();
+        }
+        let off = self.off.clone();
+        let mut running = self.kube.running();
+        running.retain(|(node, _)| off.as_ref() != Some(node));
+        for (_, id) in &running {
+            if !self.garage.nodes.contains_key(id) {
+                self.garage.start_empty(*id);
+                self.garage.strangers.insert(*id);
+            }
+        }
+        let running = running.into_iter().map(|(_, id)| id).collect();
+        self.garage.up = running;
+        self.garage.tick();
+        let known = self.garage.newest();
+        if !known.roles.keys().all(|id| self.garage.up.contains(id)) || self.proven != Some(known.version) {
+            self.proven = None;
+        }
+        assert!(self.second_failure || self.garage.serves(), "the site lost its quorum");
+    }
+
+    /// The name of the member on a machine.
+    pub fn member(&self, node: &str) -> String {
+        match self.backend {
+            Backend::Pool => format!("fast/{node}"),
+            Backend::Claims => {
+                format!("{NAME}-storage-{}", self.kube.disks.keys().position(|it| it == node).unwrap())
+            }
+        }
+    }
+
+    /// The state of the switch of the member on a machine; `None` while it is stopped.
+    pub fn label(&self, node: &str) -> Option<String> {
+        if self.backend == Backend::Claims {
+            let replicas = &self.kube.get(Kind::StatefulSet, &self.member(node))?["spec"]["replicas"];
+            return (*replicas != 0).then(|| replicas.to_string());
+        }
+        let node = self.kube.get(Kind::Node, node)?;
+        let labels = node["metadata"]["labels"].as_object()?;
+        let found = labels.iter().find(|(key, _)| key.contains("-node-local-pool-"));
+        found.map(|(_, value)| value.as_str().unwrap().to_owned())
+    }
+
+    fn has_pod(&self, node: &str) -> bool {
+        let end =
+            if self.backend == Backend::Pool { node.to_owned() } else { format!("{}-0", self.member(node)) };
+        self.kube.of(Kind::Pod).iter().any(|pod| pod["metadata"]["name"].as_str().unwrap().ends_with(&end))
+    }
+
+    fn cluster(&self) -> &Value {
+        self.kube.get(Kind::GarageCluster, NAME).unwrap()
+    }
+
+    pub fn service(&self) -> Option<NodeLocalService> {
+        serde_json::from_value(self.cluster()["status"]["nodeLocalService"].clone()).unwrap()
+    }
+
+    pub fn phase(&self) -> Option<Phase> {
+        self.service().map(|service| service.phase)
+    }
+
+    /// Reason and message of a condition.
+    pub fn reported(&self, kind: ConditionType) -> (String, String) {
+        let cluster = self.cluster();
+        let conditions = cluster["status"]["conditions"].as_array().cloned().unwrap_or_default();
+        let found = conditions.iter().find(|condition| condition["type"] == kind.as_str());
+        let text = |key: &str| found.and_then(|c| c[key].as_str()).unwrap_or_default().to_owned();
+        (text("reason"), text("message"))
+    }
+
+    // ---- the administrator's actions
+
+    pub fn annotate(&mut self, key: &str, value: Option<&str>) {
+        self.kube.edit(Kind::GarageCluster, NAME, |cluster| {
+            if cluster["metadata"]["annotations"].is_null() {
+                cluster["metadata"]["annotations"] = json!({});
+            }
+            let annotations = cluster["metadata"]["annotations"].as_object_mut().unwrap();
+            match value {
+                Some(value) => annotations.insert(key.to_owned(), value.into()),
+                None => annotations.remove(key),
+            };
+        });
+    }
+
+    /// Puts what the script wants into the two annotations.
+    pub fn annotations_of_the_wish(&mut self) {
+        let member = self.member(SERVICED);
+        let replace = format!("{member}/{}", old());
+        let wanted = match self.wish {
+            Wish::Safe => [Some(member.as_str()), None],
+            Wish::Named | Wish::Done => [None, None],
+            Wish::Replaced => [None, Some(replace.as_str())],
+        };
+        let have = self.cluster()["metadata"]["annotations"].clone();
+        for (key, wanted) in [OUT_OF_SERVICE, REPLACE_IDENTITY].into_iter().zip(wanted) {
+            if have[key].as_str() != wanted {
+                self.annotate(key, wanted);
+            }
+        }
+    }
+
+    /// The administrator reads the conditions and does the next step.
+    fn administrate(&mut self) {
+        if self.admin_is_idle {
+            return;
+        }
+        let (hold, _) = self.reported(ConditionType::NodeLocalOutOfService);
+        let (replaced, why) = self.reported(ConditionType::NodeLocalIdentityReplaced);
+        let (pools, wanted) = self.reported(ConditionType::NodeLocalPoolsReady);
+        // The record of a replacement that is done goes with the next request, and the refusal says it then.
+        let current = format!("the current identity is {}", id(NEW).short());
+        match self.wish {
+            Wish::Safe if hold == "SafeToService" => {
+                self.kube.disks.get_mut(SERVICED).unwrap().id = id(NEW);
+                for volume in ["metadata", "data"] {
+                    self.kube.remove(Kind::PersistentVolumeClaim, &format!("{volume}-{ON_CLAIMS}-0"));
+                }
+                self.wish = Wish::Named;
+            }
+            Wish::Safe if hold == "WaitingForProof" => self.proven = Some(self.garage.newest().version),
+            Wish::Named if hold == "DifferentIdentity" => self.wish = Wish::Replaced,
+            Wish::Named if pools == "WaitingForReplacement" && wanted.contains(&self.member(SERVICED)) => {
+                self.wish = Wish::Replaced;
+            }
+            Wish::Replaced
+                if ["Replaced", "Spent"].contains(&replaced.as_str()) || why.contains(&current) =>
+            {
+                self.wish = Wish::Done;
+            }
+            _ => {}
+        }
+        self.annotations_of_the_wish();
+    }
+
+    // ---- what the reconciler does
+
+    fn proof(&self) -> proof::ProofDecision {
+        let verification =
+            Verification { layout_version: self.proven.map(LayoutVersion), ..Verification::default() };
+        let condition = match self.proven {
+            Some(_) => Condition::yes(FullyReplicatedReason::Verified, String::new()),
+            None => Condition::unknown(FullyReplicatedReason::NotVerified, String::new()),
+        };
+        proof::ProofDecision {
+            redundancy: Some(Redundancy {
+                verification: Some(verification),
+                databases: self.databases.clone(),
+                ..Redundancy::default()
+            }),
+            condition: Some(condition),
+            actions: Vec::new(),
+            made_up_after: 1400,
+        }
+    }
+
+    fn live(&self, member: &MemberName) -> LiveObjects {
+        if let Some(name) = member.garage_node() {
+            let view = self.kube.kubernetes();
+            let pods = view.pods.iter().filter(|pod| site::pods::garage_node(pod) == Some(name));
+            let pods: Vec<Pod> = pods.map(|pod| Pod::clone(pod)).collect();
+            let machine = crate::backend::claims::live::machine(&view, member, &pods);
+            let node = machine
+                .as_ref()
+                .and_then(|name| view.nodes.get(name))
+                .map(|node| Box::new(Node::clone(node)));
+            let stateful_set = Ok(view.stateful_sets.get(name).map(|set| Box::new((**set).clone())));
+            let on_claims = Some(crate::backend::live::OnClaims { stateful_set, machine });
+            return LiveObjects { pair: member.clone(), node: Ok(node), pods: Ok(pods), on_claims };
+        }
+        let node = self.kube.map::<Node>(Kind::Node).remove(member.node.as_str());
+        let pods = self.kube.map::<Pod>(Kind::Pod).into_iter();
+        let pods = pods.filter(|(name, _)| name.ends_with(member.node.as_str()));
+        LiveObjects {
+            pair: member.clone(),
+            node: Ok(node.map(|node| Box::new(Node::clone(&node)))),
+            pods: Ok(pods.map(|(_, pod)| Pod::clone(&pod)).collect()),
+            on_claims: None,
+        }
+    }
+
+    /// A write to Kubernetes: counted, and it may fail. Whether its answer says that it was done.
+    fn write(&mut self, name: &'static str, action: &Action) -> bool {
+        let fault = self.garage.faults.next(name);
+        if matches!(fault, Some(Fault::Before | Fault::Late)) {
+            return false;
+        }
+        self.garage.crashed = fault == Some(Fault::Crash);
+        let before = self.kube.version;
+        self.kube.perform(action);
+        fault.is_none() && self.kube.version != before
+    }
+
+    fn act(&mut self, action: &Action) -> bool {
+        if self.garage.crashed {
+            return false;
+        }
+        match action {
+            Action::Event(_) => true,
+            Action::Patch { target, .. }
+            | Action::MergeStatus { target, .. }
+            | Action::Delete { target, .. } => self.write(target.kind.as_str(), action),
+            // The hold wrote to it earlier in this reconcile, so the API server reports a conflict.
+            Action::Update(object)
+                if self.kube.objects[&object.target()]["metadata"]["resourceVersion"]
+                    != object.value["metadata"]["resourceVersion"] =>
+            {
+                false
+            }
+            Action::Create(object) | Action::Update(object) => self.write(object.kind.as_str(), action),
+            other => self.garage.perform(other).executed(),
+        }
+    }
+
+    /// What the API server says to a dry run: a patch whose tests fail is a conflict.
+    fn would_accept(&self, action: &Action) -> bool {
+        let (target, patch) = match action {
+            Action::Patch { target, patch, dry_run: true, .. } => (target, patch),
+            Action::Delete { target, dry_run: true, .. } => return self.kube.objects.contains_key(target),
+            other => panic!("{other:?}"),
+        };
+        let mut copy = self.kube.objects[target].clone();
+        json_patch::patch(&mut copy, patch).is_ok()
+    }
+
+    /// One whole reconcile, as the controller runs it.
+    pub fn reconcile(&mut self) -> ServiceStep {
+        self.garage.crashed = false;
+        let raw = self.cluster().clone();
+        let mut kubernetes = self.kube.kubernetes();
+        kubernetes.ended_pods = Arc::new(self.ended.iter().cloned().collect());
+        let cluster = Arc::clone(&kubernetes.cluster);
+        let recorded =
+            self.service().and_then(|s| s.replacement?.layout_version).map(|v| v.0).max(self.proven);
+        let order: Vec<NodeId> = self.kube.running().into_iter().map(|(_, id)| id).collect();
+        let mut garage = self.garage.view(&order, recorded.map(LayoutVersion));
+        self.seen.extend(self.garage.up.iter().map(|id| (*id, self.now)));
+        for (id, node) in garage.core.iter_mut().flat_map(|core| &mut core.nodes) {
+            let seen = self.seen.get(id).filter(|_| !node.is_up);
+            node.last_seen_secs_ago = seen.map(|at| u64::try_from(self.now - at).unwrap());
+        }
+        let observation = Observation { kubernetes, garage };
+        let memory = self.kube.memory(&observation);
+        let settings = self.kube.settings.clone();
+        let held = held(&observation.kubernetes);
+        let entropy = [0; 32];
+        let input = site::Input {
+            observation: &observation,
+            memory: &memory,
+            held: held.as_ref(),
+            settings: &settings,
+            entropy: &entropy,
+        };
+        let pools = crate::site_plan::step(&input, time(self.now));
+        let proof = self.proof();
+        let live = live_member(&cluster).map(|member| self.live(&member));
+        let now = Time::new(time(self.now));
+        let input = Input {
+            observation: &observation,
+            stored: &raw,
+            live: live.as_ref(),
+            memory: &memory,
+            settings: &settings,
+            proof: &proof,
+            dry_run: None,
+        };
+        let mut decided = step(&input, now);
+        let mut asked = true;
+        if !decided.checks.is_empty() {
+            assert_eq!(decided.actions, [], "nothing is done before it was asked about");
+            asked = decided.checks.iter().all(|check| self.would_accept(check));
+            let dry_run = asked.then_some(Ok(()));
+            decided = step(&Input { dry_run, ..input }, now);
+        }
+        let mut parts = Parts::default();
+        parts.pools(&pools);
+        if asked {
+            crate::controllers::cluster::add_to_status(&decided, &mut parts).unwrap();
+        }
+        parts.name_places(&Places::read(&observation, &memory));
+        self.check_conditions(&decided);
+        let due = plan_status(&raw["status"], &parts, Some(1), time(self.now));
+        if let Some(due) = due {
+            let version = raw["metadata"]["resourceVersion"].as_str().unwrap();
+            let namespace = raw["metadata"]["namespace"].as_str().unwrap();
+            if !self.write("status", &due.action(namespace, NAME, version)) {
+                return decided;
+            }
+        }
+        if asked {
+            for action in &decided.actions {
+                self.check_removal(action, &raw);
+                if !self.act(action) {
+                    break;
+                }
+                self.check();
+            }
+        }
+        let is_busy = decided.service.as_ref().is_some_and(NodeLocalService::is_under_way);
+        let budgets = pools.eviction.iter().flat_map(|it| {
+            it.plan(&observation.kubernetes, site::resources::eviction::State::Whole, is_busy)
+        });
+        for action in &pools.actions.iter().cloned().chain(budgets).collect::<Vec<_>>() {
+            let before = self.label(SERVICED);
+            self.act(action);
+            let after = self.label(SERVICED);
+            assert!(before.is_none() || after.is_some(), "the pools took the label");
+            self.check();
+        }
+        decided
+    }
+
+    // ---- what must never be
+
+    fn check_conditions(&self, decided: &ServiceStep) {
+        let reported = decided.out_of_service.as_ref();
+        if reported.is_some_and(Condition::is_true) {
+            let node = decided.service.as_ref().unwrap().kubernetes_node.as_str();
+            assert_eq!(self.label(node), None, "safe with its label");
+            assert!(!self.has_pod(node), "safe with its Pod");
+            assert!(!self.garage.up.contains(&self.kube.disks[node].id), "safe and up");
+            let hold = &self.cluster()["metadata"]["annotations"][OUT_OF_SERVICE];
+            assert_eq!(*hold, self.member(node), "safe, and nobody asks for it");
+        }
+    }
+
+    /// A hold takes the label only under its gate.
+    fn check_removal(&self, action: &Action, raw: &Value) {
+        let Action::Patch { target, patch, .. } = action else { return };
+        let text = serde_json::to_string(patch).unwrap();
+        let has_successor = self.service().is_some_and(|service| service.successor_node.is_some());
+        let stopped = match target.kind {
+            Kind::Node if text.contains("\"remove\"") && !has_successor => target.name.clone(),
+            Kind::StatefulSet => {
+                self.kube.disks.keys().find(|node| self.member(node) == target.name).unwrap().clone()
+            }
+            _ => return,
+        };
+        let asked = self.member(&stopped);
+        assert_eq!(raw["metadata"]["annotations"][OUT_OF_SERVICE], asked, "nobody asked for it");
+        let mut others = self.kube.disks.iter().filter(|(node, _)| **node != stopped);
+        assert!(others.all(|(_, disk)| self.garage.up.contains(&disk.id)), "another member is down");
+        let again = self.service().is_some_and(|service| service.activation_returns.is_some());
+        let acknowledged = raw["metadata"]["annotations"][ACKNOWLEDGE_UNVERIFIED] == old().to_string();
+        assert!(again || acknowledged || self.proven.is_some(), "the label goes without a proof");
+    }
+
+    pub fn check(&self) {
+        for (node, known) in self.garage.nodes.iter().filter(|(_, known)| known.version > 0) {
+            let (was, is) = (known.roles.contains_key(&old()), known.roles.contains_key(&id(NEW)));
+            assert!(was != is, "never both, never neither: {}", node.short());
+        }
+        for (number, made) in &self.garage.made {
+            assert_eq!(made.len(), 1, "version {number} was applied more than once");
+        }
+        let replaced = self.service().and_then(|service| Some(service.replacement?.old_node_id));
+        let meant = |skipped: &NodeId| *skipped == old() || Some(*skipped) == replaced;
+        assert!(self.garage.skipped.iter().all(meant), "another node was skipped");
+    }
+
+    /// Turns until a phase is reached.
+    pub fn turn_to(&mut self, phase: Phase) {
+        for _ in 0..60 {
+            if self.phase() == Some(phase) {
+                return;
+            }
+            self.turn();
+        }
+        panic!("no {phase:?}: {:?}", self.reported(ConditionType::NodeLocalOutOfService));
+    }
+
+    /// The administrator reacts, time advances, and one reconcile runs.
+    pub fn turn(&mut self) -> ServiceStep {
+        self.administrate();
+        self.advance(10);
+        let decided = self.reconcile();
+        self.check();
+        decided
+    }
+
+    /// Whether the administrator has all that was wished for and the service is over.
+    pub fn is_at_its_end(&self) -> bool {
+        self.wish == Wish::Done && self.phase() == Some(Phase::Completed)
+    }
+
+    /// Runs the scenario until nothing is left to do.
+    pub fn finish(&mut self, about: &dyn std::fmt::Debug) {
+        let mut quiet = 0;
+        for _ in 0..150 {
+            let before = self.garage.faults.made();
+            self.turn();
+            quiet =
+                if self.wish == Wish::Done && self.garage.faults.made() == before { quiet + 1 } else { 0 };
+            if quiet == 4 {
+                break;
+            }
+        }
+        let state = || {
+            format!(
+                "{about:?}: {:?} {:?}\n{:?}\n{:?}\n{:?}\n{:?}",
+                self.wish,
+                self.service(),
+                self.reported(ConditionType::NodeLocalOutOfService),
+                self.reported(ConditionType::NodeLocalIdentityReplaced),
+                self.reported(ConditionType::NodeLocalPoolsReady),
+                self.garage.nodes,
+            )
+        };
+        assert_eq!(quiet, 4, "no end: {}", state());
+        assert!(matches!(self.phase(), None | Some(Phase::Completed)), "{}", state());
+        let known = self.garage.newest();
+        assert!(known.roles.contains_key(&id(NEW)) && known.trackers.is_none(), "{}", state());
+        for member in ["kn-1", "kn-2", "kn-3"].into_iter().filter(|_| self.backend == Backend::Pool) {
+            let node = self.kube.get(Kind::Node, member).unwrap().to_string();
+            let wanted = self.kube.disks[member].id.to_string();
+            assert!(
+                node.matches(&wanted).count() >= 2,
+                "the claim and the annotation of {member}: {}",
+                state()
+            );
+        }
+        let wanted = id(NEW).to_string();
+        let is_serviced =
+            |it: &&Value| it["spec"]["kubernetesNodeName"] == SERVICED || it["metadata"]["name"] == ON_CLAIMS;
+        let record = self.kube.of(Kind::GarageNode).into_iter().find(is_serviced).unwrap();
+        assert_eq!(record["status"]["nodeId"], wanted, "{}", state());
+        let is_pinned = record["metadata"]["annotations"].to_string().contains(&wanted);
+        assert_eq!(is_pinned, self.backend == Backend::Pool, "{}", state());
+        assert_eq!(self.reported(ConditionType::NodeLocalPoolsReady).0, "Converged", "{}", state());
+    }
+}

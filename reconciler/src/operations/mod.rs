@@ -1,0 +1,17 @@
+//! The decisions of each operation, and what they share: which others are open, and whether a member can be spared.
+
+pub(crate) mod conflicts;
+pub mod content;
+pub mod disruption;
+pub(crate) mod factor;
+pub mod health;
+pub mod last_check;
+pub mod maintenance;
+pub mod proof;
+pub(crate) mod proof_input;
+pub(crate) mod rebuild;
+pub(crate) mod removal;
+#[doc(hidden)]
+pub mod replace_disk;
+pub mod rollout;
+pub(crate) mod rpc_secret;

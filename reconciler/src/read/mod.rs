@@ -1,0 +1,4 @@
+//! Reads the objects of a site from Kubernetes.
+
+pub mod caches;
+pub mod load;
