@@ -161,11 +161,11 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let snapshots =
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);
-    let mut service = status.node_local_service;
+    let mut maintenance = status.node_local_service;
     if !is_hold_requested(cluster) {
         // The answer to an older request must not be mistaken for the answer to the current one.
-        if let Some(service) = &mut service {
-            service.safe_since = None;
+        if let Some(maintenance) = &mut maintenance {
+            maintenance.safe_since = None;
         }
     }
     let requests = RequestKind::validated()
@@ -206,7 +206,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         buckets: None,
         disks,
         pending,
-        service,
+        service: maintenance,
         removal: cluster.removal().cloned(),
         rebuild: cluster.member_rebuild().cloned(),
         conditions,
@@ -259,8 +259,8 @@ impl Report {
     pub fn with(mut self, notices: &[Notice]) -> Self {
         let is_stale = notices.iter().any(Notice::is_stale);
         let is_down = notices.iter().any(|notice| notice.reason == Reason::NodeDown);
-        if let Some(service) = self.service.as_mut().filter(|_| is_stale) {
-            service.safe_since = None;
+        if let Some(maintenance) = self.service.as_mut().filter(|_| is_stale) {
+            maintenance.safe_since = None;
         }
         for c in &mut self.conditions {
             let is = |kind: ConditionType| c.kind == kind.as_str();

@@ -63,7 +63,7 @@ pub fn summary(reports: &[Report], style: Style) -> String {
             or_dash(replicated.map(|c| c.status.as_str())),
             replicated.map_or_else(|| Cell::from("-"), |c| Cell(c.reason.clone(), c.weight)),
             counts.map_or_else(|| Cell::from("-"), |n| format!("{}/{}", n.verified, n.local).into()),
-            service_cell(r),
+            maintenance_cell(r),
         ]
     }));
     reports.iter().map(|r| notices(r, style)).collect::<String>() + &columns(&rows, "", style)
@@ -78,7 +78,7 @@ fn notices(r: &Report, style: Style) -> String {
 }
 
 /// A site's hold or refill in two words. A pending request takes precedence over the recorded state.
-fn service_cell(r: &Report) -> Cell {
+fn maintenance_cell(r: &Report) -> Cell {
     if let Some(p) = r.pending.first() {
         return Cell(format!("{} requested {}", p.request.word(), p.member), Some(Urgency::Waiting));
     }

@@ -429,8 +429,8 @@ impl GarageCluster {
     pub fn replaced_identities(&self) -> Vec<NodeId> {
         let spent = self.status.as_ref().and_then(|status| status.spent_requests.as_ref());
         let mut all = spent.map(|spent| spent.replaced_identities.clone()).unwrap_or_default();
-        let on_record = self.service().filter(|service| service.phase == ServicePhase::Completed);
-        let on_record = on_record.and_then(|service| Some(service.replacement.as_ref()?.old_node_id));
+        let on_record = self.service().filter(|maintenance| maintenance.phase == ServicePhase::Completed);
+        let on_record = on_record.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
         let last = spent.and_then(|spent| spent.completed_replacement.as_ref()?.parse().ok());
         for id in
             last.map(|last: crate::requests::ReplaceRequest| last.old_node_id).into_iter().chain(on_record)

@@ -32,7 +32,7 @@ pub(super) fn validate(
             _ => Ok(None),
         };
     };
-    let Some(pair) = active_hold.and_then(|value| value.parse::<HoldRequest>().ok()) else {
+    let Some(member_name) = active_hold.and_then(|value| value.parse::<HoldRequest>().ok()) else {
         return Err(refused(format_args!(
             "{} is set to {}, but no hold is requested; also set {OUT_OF_SERVICE} to the member's name, or \
              remove the acknowledgement",
@@ -40,7 +40,7 @@ pub(super) fn validate(
             asked.short()
         )));
     };
-    let member = known_member(cluster, hold, &pair.0, lookup)?;
+    let member = known_member(cluster, hold, &member_name.0, lookup)?;
     let shown = Quoted(hold.new.unwrap_or_default());
     match member.node_id.as_deref() {
         Some(id) if id.eq_ignore_ascii_case(&asked.to_string()) => Ok(Some(edit.about().warn(format!(

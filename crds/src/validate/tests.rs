@@ -88,17 +88,18 @@ fn a_request_that_changes_no_request_needs_no_fact() {
 #[case::operation("Polish", "Waiting")]
 #[case::nothing("", "")]
 fn words_of_a_status_that_are_not_known_count_as_unfinished(#[case] operation: &str, #[case] phase: &str) {
-    let service = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": operation, "phase": phase}});
-    let old = cluster(&json!({}), &service);
-    let new = cluster(&json!({HOLD: "fast/kn-2"}), &service);
+    let maintenance = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": operation, "phase": phase}});
+    let old = cluster(&json!({}), &maintenance);
+    let new = cluster(&json!({HOLD: "fast/kn-2"}), &maintenance);
     assert_eq!(validate_update(&old, &new, &members()).rule(), Some(Rule::V6));
 }
 
 #[test]
 fn an_unknown_phase_of_a_replacement_counts_as_mid_way() {
-    let service = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "ReplaceIdentity", "phase": "Polishing"}});
+    let maintenance = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "ReplaceIdentity", "phase": "Polishing"}});
     let request = json!({REPLACE: format!("fast/kn-1/{}", "11".repeat(32))});
-    let verdict = validate_update(&cluster(&request, &service), &cluster(&json!({}), &service), &members());
+    let verdict =
+        validate_update(&cluster(&request, &maintenance), &cluster(&json!({}), &maintenance), &members());
     assert_eq!(verdict.rule(), Some(Rule::V7));
 }
 
@@ -143,11 +144,11 @@ fn an_escaped_annotation_name_is_still_that_annotation() {
 fn the_longest_values_make_no_message_longer_than_allowed() {
     let node = format!("{}.{}.{}", "n".repeat(63), "n".repeat(63), "n".repeat(63));
     let pool = "p".repeat(63);
-    let service = json!({"nodeLocalService": {"pool": "q".repeat(400), "kubernetesNode": node, "operation": "ReplaceIdentity", "phase": "é".repeat(500)}});
-    let old = cluster(&json!({REPLACE: "x".repeat(4000)}), &service);
+    let maintenance = json!({"nodeLocalService": {"pool": "q".repeat(400), "kubernetesNode": node, "operation": "ReplaceIdentity", "phase": "é".repeat(500)}});
+    let old = cluster(&json!({REPLACE: "x".repeat(4000)}), &maintenance);
     for (new, status) in [
         (json!({HOLD: format!("{pool}/{node}")}), &Value::Null),
-        (json!({REPLACE: format!("{pool}/{node}/{}", "0f".repeat(32))}), &service),
+        (json!({REPLACE: format!("{pool}/{node}/{}", "0f".repeat(32))}), &maintenance),
         (json!({HOLD: "x".repeat(4000)}), &Value::Null),
         (json!({HOLD: format!("{pool}/{}", "N".repeat(4000))}), &Value::Null),
     ] {

@@ -192,17 +192,17 @@ impl Service {
 }
 
 impl From<&NodeLocalService> for Service {
-    fn from(service: &NodeLocalService) -> Self {
-        let replacement = service.replacement.as_ref();
+    fn from(maintenance: &NodeLocalService) -> Self {
+        let replacement = maintenance.replacement.as_ref();
         Self {
-            pool: service.pool.clone(),
-            kubernetes_node: service.garage_node.as_ref().unwrap_or(&service.kubernetes_node).clone(),
-            operation: match service.operation {
+            pool: maintenance.pool.clone(),
+            kubernetes_node: maintenance.garage_node.as_ref().unwrap_or(&maintenance.kubernetes_node).clone(),
+            operation: match maintenance.operation {
                 ServiceOperation::OutOfService => "OutOfService",
                 ServiceOperation::ReplaceIdentity => "ReplaceIdentity",
             }
             .to_owned(),
-            phase: match service.phase {
+            phase: match maintenance.phase {
                 ServicePhase::Waiting => "Waiting",
                 ServicePhase::Deactivating => "Deactivating",
                 ServicePhase::Terminating => "Terminating",

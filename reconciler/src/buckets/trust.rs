@@ -34,10 +34,9 @@ pub(crate) fn doubt(cluster: &GarageCluster, health: &Health) -> Option<&'static
     let replicated = super::condition(conditions, ConditionType::FullyReplicated);
     if health.storage_nodes_up < health.storage_nodes || !has_quorum(health) {
         Some("a storage node is down")
-    } else if cluster
-        .service()
-        .is_some_and(|service| !matches!(service.phase, ServicePhase::InService | ServicePhase::Completed))
-    {
+    } else if cluster.service().is_some_and(|maintenance| {
+        !matches!(maintenance.phase, ServicePhase::InService | ServicePhase::Completed)
+    }) {
         Some("a member is held or being replaced")
     } else if replicated.is_some_and(|one| one.reason == FullyReplicatedReason::MetadataMayBeLost.as_str()) {
         Some("the cluster's metadata may be lost")

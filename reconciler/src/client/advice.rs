@@ -54,14 +54,14 @@ fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberNam
     if is(ConditionType::MemberRemoved) && condition.reason != RemovalReason::RequestIgnored.as_str() {
         return cluster.removal().and_then(Removal::pair);
     }
-    let kind = |service: &NodeLocalService| {
-        if service.is_hold() {
+    let kind = |maintenance: &NodeLocalService| {
+        if maintenance.is_hold() {
             ConditionType::NodeLocalOutOfService
         } else {
             ConditionType::NodeLocalIdentityReplaced
         }
     };
-    cluster.service().filter(|service| is(kind(service)))?.pair()
+    cluster.service().filter(|maintenance| is(kind(maintenance)))?.pair()
 }
 
 /// The member that a message begins with, if it names no other. A report of a member that is down begins with its Pod or its Node.

@@ -82,7 +82,11 @@ impl Machines {
 
     /// The machines that are down, and whether the status is outdated.
     pub fn notices(&self, site: &Site) -> Vec<Notice> {
-        let held = site.cluster.service().filter(|service| service.is_off()).and_then(NodeLocalService::pair);
+        let held = site
+            .cluster
+            .service()
+            .filter(|maintenance| maintenance.is_off())
+            .and_then(NodeLocalService::pair);
         let down = stored(site).filter(|(member_name, _)| Some(member_name) != held.as_ref()).filter_map(|(member_name, member)| {
             let node = self.node(&member_name, member)?;
             let message = format!(
@@ -110,8 +114,11 @@ impl Machines {
         if oldest.is_some() && oldest < site.cluster.metadata.generation {
             return Some("the spec has changed".to_owned());
         }
-        let serviced =
-            site.cluster.service().filter(|service| service.is_under_way()).and_then(NodeLocalService::pair);
+        let serviced = site
+            .cluster
+            .service()
+            .filter(|maintenance| maintenance.is_under_way())
+            .and_then(NodeLocalService::pair);
         if let Some(held) =
             serviced.as_ref().filter(|_| granted(ConditionType::NodeLocalOutOfService).is_some())
             && let Some(pod) = self.pods_of(held).next()

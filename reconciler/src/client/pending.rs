@@ -60,7 +60,7 @@ pub fn is_spent(cluster: &GarageCluster, key: &str) -> bool {
 
 /// The requests that the status does not reflect yet.
 pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
-    let service = cluster.service();
+    let maintenance = cluster.service();
     let mut out = Vec::new();
     if let Some(asked) = cluster.annotation(key::OUT_OF_SERVICE)
         && !is_spent(cluster, key::OUT_OF_SERVICE)
@@ -68,11 +68,11 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     {
         out.push(Pending { request: Asked::Hold, member: asked.to_owned() });
     }
-    let held = service.filter(|s| s.is_off() && !is_hold_requested(cluster));
+    let held = maintenance.filter(|s| s.is_off() && !is_hold_requested(cluster));
     out.extend(held.map(|s| Pending { request: Asked::Release, member: s.member() }));
     if let Some(Ok(asked)) = cluster.annotation(key::REPLACE_IDENTITY).map(str::parse::<ReplaceRequest>)
         && !is_spent(cluster, key::REPLACE_IDENTITY)
-        && !service.is_some_and(|s| answers(s, &asked))
+        && !maintenance.is_some_and(|s| answers(s, &asked))
     {
         out.push(Pending { request: Asked::Replacement, member: asked.pair.to_string() });
     }
@@ -95,12 +95,15 @@ fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
 }
 
 /// Whether a record belongs to this replacement. A waiting record has no identity yet.
-fn answers(service: &NodeLocalService, asked: &ReplaceRequest) -> bool {
-    !service.is_hold()
-        && service.member() == asked.pair.to_string()
-        && service.replacement.as_ref().map_or(service.phase == ServicePhase::Waiting, |replacement| {
-            replacement.old_node_id == asked.old_node_id
-        })
+fn answers(maintenance: &NodeLocalService, asked: &ReplaceRequest) -> bool {
+    !maintenance.is_hold()
+        && maintenance.member() == asked.pair.to_string()
+        && maintenance
+            .replacement
+            .as_ref()
+            .map_or(maintenance.phase == ServicePhase::Waiting, |replacement| {
+                replacement.old_node_id == asked.old_node_id
+            })
 }
 
 #[cfg(test)]
@@ -113,8 +116,8 @@ mod tests {
     const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
     const REPLACE: &str = "garage.rajsingh.info/node-local-replace-identity";
 
-    fn asked(annotations: &Value, service: &Value) -> Vec<(Asked, String)> {
-        let cluster = cluster(annotations, &json!({ "nodeLocalService": service }));
+    fn asked(annotations: &Value, maintenance: &Value) -> Vec<(Asked, String)> {
+        let cluster = cluster(annotations, &json!({ "nodeLocalService": maintenance }));
         pending(&cluster).into_iter().map(|pending| (pending.request, pending.member)).collect()
     }
 

@@ -108,7 +108,9 @@ pub fn requested_replacement(site: &Site) -> Option<ReplaceRequest> {
 
 /// Whether the status shows that this replacement is complete.
 pub fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
-    site.cluster.service().is_some_and(|service| validate::Service::from(service).has_replaced(request))
+    site.cluster
+        .service()
+        .is_some_and(|maintenance| validate::Service::from(maintenance).has_replaced(request))
 }
 
 /// The replacement request that a hold of this member removes: a completed one, or its own. Admission refuses that once the
@@ -412,8 +414,8 @@ pub fn withdraw(site: &Site, kind: RequestKind) -> Result<Plan, Error> {
 }
 
 /// Describes the operation in progress, for a refusal.
-fn in_progress(service: Option<&NodeLocalService>) -> String {
-    service.map_or_else(String::new, |s| {
+fn in_progress(maintenance: Option<&NodeLocalService>) -> String {
+    maintenance.map_or_else(String::new, |s| {
         format!(" (status: {:?} of {} is in phase {:?})", s.operation, s.member(), s.phase)
     })
 }

@@ -82,8 +82,8 @@ pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
 
 /// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
 /// marker file. A machine that is still booting is waited for.
-fn blocked_return(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
-    let member = service.pair()?;
+fn blocked_return(site: &Site, maintenance: &NodeLocalService) -> Option<Verdict> {
+    let member = maintenance.pair()?;
     let node = site.members().find(|node| node.member().as_ref() == Some(&member));
     if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
         return None;
@@ -143,9 +143,9 @@ pub fn release(site: &Site) -> Verdict {
             site.arguments()
         ));
     }
-    let service = cluster.service();
+    let maintenance = cluster.service();
     let c = condition(cluster, ConditionType::NodeLocalOutOfService);
-    match service.filter(|s| s.is_hold()) {
+    match maintenance.filter(|s| s.is_hold()) {
         None => Verdict::Reached("no member is held out of service".to_owned()),
         Some(s) if s.phase == ServicePhase::InService => {
             Verdict::Reached(c.map_or_else(|| "the member is back in service".to_owned(), words))
@@ -165,12 +165,12 @@ pub fn release(site: &Site) -> Verdict {
 /// For the replacement of an identity.
 pub fn replacement(site: &Site) -> Verdict {
     let cluster = &site.cluster;
-    let service = cluster.service();
-    let service = service.filter(|s| !s.is_hold());
+    let maintenance = cluster.service();
+    let maintenance = maintenance.filter(|s| !s.is_hold());
     let c = condition(cluster, ConditionType::NodeLocalIdentityReplaced);
     let completed = |message: &str| Verdict::Reached(c.map_or_else(|| message.to_owned(), words));
     let Some(asked) = cluster.annotation(key::REPLACE_IDENTITY) else {
-        return match service {
+        return match maintenance {
             Some(s) if s.phase == ServicePhase::Completed => completed("the identity is replaced"),
             Some(_) => not_yet(site, c),
             None => not_requested(site, "replacement", "replace"),
@@ -182,7 +182,7 @@ pub fn replacement(site: &Site) -> Verdict {
     };
     let same =
         |s: &&NodeLocalService| s.replacement.as_ref().is_some_and(|r| r.old_node_id == asked.old_node_id);
-    match service.filter(same) {
+    match maintenance.filter(same) {
         Some(s) if s.phase == ServicePhase::Completed => completed("the identity is replaced"),
         Some(_) => not_yet(site, c),
         // Until the layout is changed there is no record, and the condition says what that waits for.

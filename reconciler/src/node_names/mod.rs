@@ -33,7 +33,7 @@ impl Places {
         let kubernetes = &observation.kubernetes;
         let mut found = BTreeMap::new();
         for (id, place) in
-            of_members(kubernetes).chain(of_service(kubernetes)).chain(of_pods(kubernetes, memory))
+            of_members(kubernetes).chain(of_maintenance(kubernetes)).chain(of_pods(kubernetes, memory))
         {
             add(&mut found, id, place);
         }
@@ -103,7 +103,7 @@ fn of_members(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, Stri
 }
 
 /// Both identities of the member under maintenance.
-fn of_service(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
+fn of_maintenance(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
     let named = kubernetes.cluster.service().and_then(|record| Some((record, record.pair()?)));
     named.into_iter().flat_map(|(record, member)| {
         let replaced = record.replacement.as_ref();

@@ -74,8 +74,8 @@ pub(crate) fn unsupported_engine(cluster: &GarageCluster) -> Option<Busy> {
 
 /// The hold that has stopped its member or is restoring it. During `Deactivating`, the disks have not been touched yet.
 pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> {
-    cluster.service().filter(|service| {
-        service.is_hold() && service.is_under_way() && service.phase != ServicePhase::Deactivating
+    cluster.service().filter(|maintenance| {
+        maintenance.is_hold() && maintenance.is_under_way() && maintenance.phase != ServicePhase::Deactivating
     })
 }
 
@@ -91,8 +91,8 @@ pub(crate) fn conflicting_except_removal(view: &KubernetesView) -> Option<Busy> 
     if cluster.spec.is_suspended() {
         return Some(stays("maintenance.suspended is set".to_owned()));
     }
-    if let Some(renewed) = restarting_member(view) {
-        return Some(stays(format!("a rollout is restarting {renewed}")));
+    if let Some(restarted) = restarting_member(view) {
+        return Some(stays(format!("a rollout is restarting {restarted}")));
     }
     if cluster.rpc_secret_change().is_some_and(RpcSecretChange::is_exclusive) {
         return Some(stays("the RPC secret is being changed".to_owned()));

@@ -86,7 +86,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             let what = Unaccounted::read(&cluster.id()?, view, memory)?.objection()?;
             Some(Busy { what, moves_data: false })
         }),
-        serviced: active_hold(cluster).and_then(|service| service.garage_node_id),
+        serviced: active_hold(cluster).and_then(|operation| operation.garage_node_id),
         is_out: active_hold(cluster).is_some_and(holdfast_crds::status::NodeLocalService::is_out),
         clock: view.clock,
         alone: false,

@@ -61,11 +61,11 @@ pub fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<Chosen, 
 
 /// Why a running member is not healthy.
 fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Option<&'static str> {
-    let service = site.cluster.service().filter(|service| service.is_under_way());
+    let maintenance = site.cluster.service().filter(|maintenance| maintenance.is_under_way());
     let is_serviced = site.cluster.annotation(key::OUT_OF_SERVICE) == Some(member.to_string().as_str())
         && !crate::pending::is_spent(&site.cluster, key::OUT_OF_SERVICE)
-        || service.is_some_and(|service| {
-            [service.pair(), service.successor()].iter().flatten().any(|it| it == member)
+        || maintenance.is_some_and(|maintenance| {
+            [maintenance.pair(), maintenance.successor()].iter().flatten().any(|it| it == member)
         });
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let is_ready = conditions.into_iter().any(|it| it.type_ == "Ready" && it.status == "True");

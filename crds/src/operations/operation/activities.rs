@@ -19,7 +19,7 @@ pub struct Stored<'a> {
     cluster: &'a GarageCluster,
     nodes: Vec<&'a GarageNode>,
     /// `status.nodeLocalService`.
-    pub service: Option<&'a NodeLocalService>,
+    pub maintenance: Option<&'a NodeLocalService>,
     /// `status.redundancy`.
     pub redundancy: Option<&'a Redundancy>,
 }
@@ -28,19 +28,21 @@ impl<'a> Stored<'a> {
     /// Without its GarageNodes, a removal shows only once the operator has recorded it.
     pub fn new(cluster: &'a GarageCluster, nodes: impl IntoIterator<Item = &'a GarageNode>) -> Self {
         let redundancy = cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
-        Self { cluster, nodes: nodes.into_iter().collect(), service: cluster.service(), redundancy }
+        Self { cluster, nodes: nodes.into_iter().collect(), maintenance: cluster.service(), redundancy }
     }
 
     /// The operations that have not ended. Of several that are in the way of another, the first is the one to name.
     pub fn activities(&self) -> Vec<Activity> {
-        let of_service =
-            self.service.filter(|it| it.is_under_way() || it.phase == ServicePhase::Waiting).map(of_service);
+        let of_maintenance = self
+            .maintenance
+            .filter(|it| it.is_under_way() || it.phase == ServicePhase::Waiting)
+            .map(of_maintenance);
         let requests = [self.requested_replacement(), self.requested_hold()].map(|request| {
             request.filter(|it| {
-                !of_service.iter().any(|open| (open.kind, &open.member) == (it.kind, &it.member))
+                !of_maintenance.iter().any(|open| (open.kind, &open.member) == (it.kind, &it.member))
             })
         });
-        let (running, waiting) = match of_service {
+        let (running, waiting) = match of_maintenance {
             Some(it) if it.stage == Stage::Running => (Some(it), None),
             waiting => (None, waiting),
         };
@@ -76,7 +78,8 @@ impl<'a> Stored<'a> {
         let Ok(request) = value.parse::<ReplaceRequest>() else {
             return Some(malformed(Kind::ReplaceIdentity, REPLACE_IDENTITY, value));
         };
-        let is_completed = self.service.is_some_and(|service| Service::from(service).has_replaced(&request));
+        let is_completed =
+            self.maintenance.is_some_and(|maintenance| Service::from(maintenance).has_replaced(&request));
         (!is_completed).then(|| waiting_replacement(request.pair.to_string()))
     }
 
@@ -287,14 +290,14 @@ fn waiting_replacement(member: String) -> Activity {
     }
 }
 
-fn of_service(service: &NodeLocalService) -> Activity {
-    let member = service.member();
+fn of_maintenance(maintenance: &NodeLocalService) -> Activity {
+    let member = maintenance.member();
     let running = |kind, what, for_proofs| Activity {
-        member: Some(service.member()),
+        member: Some(maintenance.member()),
         for_proofs,
         ..Activity::new(kind, Stage::Running, what, "finish that first")
     };
-    let activity = match (service.is_hold(), service.phase) {
+    let activity = match (maintenance.is_hold(), maintenance.phase) {
         (true, ServicePhase::Waiting) => waiting_hold(member),
         // The request declares this member's disk lost, so no proof may be True until it is completed or withdrawn.
         (false, ServicePhase::Waiting) => {
@@ -310,11 +313,15 @@ fn of_service(service: &NodeLocalService) -> Activity {
             ..running(Kind::Hold, format!("{member} is returning to service"), ForProofs::Pauses)
         },
         (true, _) => {
-            let for_proofs = if service.is_out() { ForProofs::Nothing } else { ForProofs::Pauses };
+            let for_proofs = if maintenance.is_out() { ForProofs::Nothing } else { ForProofs::Pauses };
             running(Kind::Hold, format!("{member} is held out of service"), for_proofs)
         }
     };
-    Activity { step: format!("{:?}", service.phase), progress_at: service.phase_started_at, ..activity }
+    Activity {
+        step: format!("{:?}", maintenance.phase),
+        progress_at: maintenance.phase_started_at,
+        ..activity
+    }
 }
 
 /// Finds the operation of which each is a step, and counts the progress of a step for that operation too.

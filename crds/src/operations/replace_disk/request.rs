@@ -93,8 +93,8 @@ impl FromStr for DiskRequest {
 
     fn from_str(value: &str) -> Result<Self, Self::Err> {
         let mut words = value.split_whitespace();
-        let ReplaceRequest { pair, old_node_id } = words.next().unwrap_or_default().parse()?;
-        let (mut request, mut seen) = (Self::new(pair, old_node_id, String::new()), Vec::new());
+        let ReplaceRequest { pair: member, old_node_id } = words.next().unwrap_or_default().parse()?;
+        let (mut request, mut seen) = (Self::new(member, old_node_id, String::new()), Vec::new());
         for word in words {
             let name = word.split('=').next().unwrap_or_default().to_ascii_lowercase();
             let result =

@@ -40,8 +40,10 @@ pub(super) async fn fetch(client: &Client, view: &KubernetesView, member: &Claim
 /// started. A later Pod that waits on another Node says nothing about it.
 pub(crate) fn machine(view: &KubernetesView, member: &MemberName, pods: &[Pod]) -> Option<String> {
     let of_pod = pods.iter().find_map(pods::ran_on);
-    let hold =
-        view.cluster.service().filter(|service| service.is_off() && service.pair().as_ref() == Some(member));
+    let hold = view
+        .cluster
+        .service()
+        .filter(|maintenance| maintenance.is_off() && maintenance.pair().as_ref() == Some(member));
     let of_hold = hold.map(|hold| hold.kubernetes_node.as_str()).filter(|name| !name.is_empty());
     let of_record = || {
         view.garage_nodes.as_ref()?.get(member.garage_node()?)?.status.as_ref()?.kubernetes_node.as_deref()

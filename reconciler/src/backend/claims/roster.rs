@@ -270,8 +270,10 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
     };
     member.lacks = match (member.pod, &member.process) {
         _ if member.held => {
-            let ended =
-                view.cluster.service().is_some_and(|service| service.phase == ServicePhase::OutOfService);
+            let ended = view
+                .cluster
+                .service()
+                .is_some_and(|maintenance| maintenance.phase == ServicePhase::OutOfService);
             Some(startup::held(member_name, ended))
         }
         (Some(pod), Some(process)) => startup::unidentified(member_name, pod, process),

@@ -447,8 +447,9 @@ impl<'a> Member<'a> {
         });
         let process = pod.and_then(|pod| Process::read(site, pod, input));
         let held = input.held == Some(&member);
-        let service = kubernetes.cluster.service();
-        let ended = held && service.is_some_and(|service| service.phase == ServicePhase::OutOfService);
+        let maintenance = kubernetes.cluster.service();
+        let ended =
+            held && maintenance.is_some_and(|maintenance| maintenance.phase == ServicePhase::OutOfService);
         Self {
             pair: member,
             pool,

@@ -15,7 +15,7 @@ pub(super) fn decide(
     observation: &Observation,
     site: &proof::Site,
     memory: &site::Memory,
-    service: Option<&NodeLocalService>,
+    maintenance: Option<&NodeLocalService>,
     proof: &proof::ProofDecision,
     settings: &proof::Settings,
     now: Timestamp,
@@ -29,7 +29,7 @@ pub(super) fn decide(
     let input = disruption::Input {
         facts: facts.as_ref().map_err(String::as_str),
         machines: &disruption::machines(kubernetes, memory),
-        service,
+        service: maintenance,
         no_spare: disruption::needs_every_node(kubernetes),
         verified_at: verification.filter(|v| v.phase == Phase::Verified).and_then(|v| v.verified_at),
         timings: &settings.timings,

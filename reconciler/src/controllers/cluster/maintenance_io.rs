@@ -84,7 +84,8 @@ pub(super) async fn publish(
             continue;
         }
         let member = step.service.as_ref().and_then(NodeLocalService::pair);
-        let member = member.or_else(|| maintenance::subject(&live.cluster)).map(|pair| pair.to_string());
+        let member =
+            member.or_else(|| maintenance::subject(&live.cluster)).map(|member_name| member_name.to_string());
         tracing::info!(
             namespace = live.cluster.namespace(),
             cluster = live.cluster.name_any(),
@@ -129,7 +130,7 @@ pub(super) async fn act(
         tracing::info!(cluster = %name, "the request changed during reconciliation; reconciling again");
         return Ok(true);
     }
-    let replaced = step.service.as_ref().and_then(|service| service.replacement.as_ref());
+    let replaced = step.service.as_ref().and_then(|maintenance| maintenance.replacement.as_ref());
     for action in &step.actions {
         let outcome = shared.context.perform(action, clients).await?;
         if let Outcome::Executed(Answer::Skipped(acked)) = &outcome

@@ -107,6 +107,6 @@ pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion>
     }
     let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);
     // The proof has recorded that of a finished replacement by now, unless an administrator removed it for a new layout.
-    let service = cluster.service().filter(|service| service.phase != ServicePhase::Completed);
-    proven.max(service.and_then(|service| service.replacement.as_ref()?.layout_version))
+    let maintenance = cluster.service().filter(|maintenance| maintenance.phase != ServicePhase::Completed);
+    proven.max(maintenance.and_then(|maintenance| maintenance.replacement.as_ref()?.layout_version))
 }

@@ -164,7 +164,7 @@ struct Decided {
     content: content_io::Decision,
     /// When a wait of the proof ends.
     proof_due: Option<Duration>,
-    service: maintenance::ServiceStep,
+    maintenance: maintenance::ServiceStep,
     /// Whether the API server has evaluated the dry run of the maintenance writes. Until then, the record and the condition
     /// stay unchanged.
     is_evaluated: bool,
@@ -222,29 +222,30 @@ async fn decide(
         proof: &proof,
         dry_run: None,
     };
-    let mut service = maintenance::step(&maintained, Time::new(now));
+    let mut maintenance = maintenance::step(&maintained, Time::new(now));
     let mut is_evaluated = true;
-    if !service.checks.is_empty() {
+    if !maintenance.checks.is_empty() {
         // A dry run that is inconclusive, because an object changed after it was read, is repeated.
-        let verdict = maintenance_io::check(shared, &service.checks).await?;
+        let verdict = maintenance_io::check(shared, &maintenance.checks).await?;
         is_evaluated = verdict.is_some();
-        service = maintenance::step(&maintenance::Input { dry_run: verdict, ..maintained }, Time::new(now));
+        maintenance =
+            maintenance::step(&maintenance::Input { dry_run: verdict, ..maintained }, Time::new(now));
     }
 
-    let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
-    let context = crate::removal::Context { service: next_service, timings: &settings.timings };
+    let next_maintenance = if is_evaluated { maintenance.service.as_ref() } else { live.cluster.service() };
+    let context = crate::removal::Context { maintenance: next_maintenance, timings: &settings.timings };
     let removal = crate::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
     let mut disruption =
-        disruption_io::decide(observation, &site, &memory.pool, next_service, &proof, &settings, now);
+        disruption_io::decide(observation, &site, &memory.pool, next_maintenance, &proof, &settings, now);
     if let Some(step) = &mut disruption {
         step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
     }
     let input = rollout_io::Input {
         pools: pools.rolling.as_ref(),
         disruption: disruption.as_ref(),
-        service: next_service,
+        maintenance: next_maintenance,
         proof: &proof,
         named,
         copies: &memory.copies,
@@ -259,7 +260,7 @@ async fn decide(
             proof.redundancy.as_ref(),
             proof.condition.as_ref().map(|it| it.reason),
         );
-        let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
+        let is_busy = next_maintenance.is_some_and(NodeLocalService::is_under_way)
             || awaiting_proof.is_some()
             || removal.busy().is_some()
             || factor_io::busy(&factor).is_some()
@@ -293,7 +294,7 @@ async fn decide(
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
     content_io::add_to_status(&scrubs, &mut parts)?;
     if is_evaluated {
-        maintenance_io::add_to_status(&service, &mut parts)?;
+        maintenance_io::add_to_status(&maintenance, &mut parts)?;
     }
     disruption_io::add_to_status(disruption.as_ref(), &mut parts)?;
     rollout_io::add_to_status(live, rollout.as_ref(), &mut parts)?;
@@ -313,7 +314,7 @@ async fn decide(
         proof,
         content: scrubs,
         proof_due,
-        service,
+        maintenance,
         is_evaluated,
         disruption,
         rollout,
@@ -336,16 +337,16 @@ async fn perform_actions(
     is_stored: bool,
     memory: &mut Memory,
 ) -> Result<bool, Error> {
-    let Decided { pools, proof, service, places, .. } = decided;
+    let Decided { pools, proof, maintenance, places, .. } = decided;
     if decided.is_evaluated {
-        maintenance_io::publish(shared, live, service, places).await?;
+        maintenance_io::publish(shared, live, maintenance, places).await?;
     }
     // Maintenance goes first, while the observation is fresh: `SkipDeadNodes` acknowledges for every node that is down when
     // it runs.
     let mut acted = false;
-    if is_stored && !service.actions.is_empty() {
+    if is_stored && !maintenance.actions.is_empty() {
         let clients = clients(shared, &observation.kubernetes, memory);
-        acted = maintenance_io::act(shared, live, service, &clients).await?;
+        acted = maintenance_io::act(shared, live, maintenance, &clients).await?;
     }
     if is_stored && (decided.removal.condition.is_some() || !decided.removal.actions.is_empty()) {
         let clients = clients(shared, &observation.kubernetes, memory);
@@ -383,7 +384,7 @@ impl Decided {
         let within = |time: Duration| Next::Active(due.map_or(time, |due| due.min(time)));
         if acted || !self.is_evaluated {
             within(AFTER_ACTION)
-        } else if let Some(after) = self.service.wake_after {
+        } else if let Some(after) = self.maintenance.wake_after {
             within(after)
         } else if proving
             || self.content.is_active

@@ -91,19 +91,19 @@ pub(super) async fn read_named_pod(shared: &Shared, view: &KubernetesView, now: 
 /// A request from the administrator that takes priority over a rollout.
 fn first(
     cluster: &GarageCluster,
-    service: Option<&NodeLocalService>,
+    maintenance: Option<&NodeLocalService>,
     proof: &proof::ProofDecision,
 ) -> Option<First> {
     let mut stored = Stored::new(cluster, []);
-    (stored.service, stored.redundancy) = (service, proof.redundancy.as_ref());
+    (stored.maintenance, stored.redundancy) = (maintenance, proof.redundancy.as_ref());
     let open = stored.activities();
     let first = Start::of(Operation::Rollout).waits_for(&open)?;
-    let returning =
-        service.filter(|it| it.is_under_way() && !it.is_off() && cluster.factor_change_under_way().is_none());
+    let returning = maintenance
+        .filter(|it| it.is_under_way() && !it.is_off() && cluster.factor_change_under_way().is_none());
     Some(First {
         what: first.what.clone(),
         is_under_way: first.is_disruptive(),
-        waits_for: returning.and_then(|service| service.successor().or_else(|| service.pair())),
+        waits_for: returning.and_then(|maintenance| maintenance.successor().or_else(|| maintenance.pair())),
     })
 }
 
@@ -122,7 +122,7 @@ pub(super) struct Input<'a> {
     /// Whether one more node may go down.
     pub(super) disruption: Option<&'a disruption::DisruptionDecision>,
     /// The hold or replacement after this reconcile.
-    pub(super) service: Option<&'a NodeLocalService>,
+    pub(super) maintenance: Option<&'a NodeLocalService>,
     /// What this reconcile decided about the proof.
     pub(super) proof: &'a proof::ProofDecision,
     /// The result of [`read_named_pod`].
@@ -161,7 +161,7 @@ pub(super) fn decide(
         no_spare: disruption::needs_every_node(&observation.kubernetes),
         leaves: input.timings.leaves,
         named: input.named,
-        first: first(cluster, input.service, input.proof),
+        first: first(cluster, input.maintenance, input.proof),
         shared_with: &shared_with(pools, observation),
         copies: &input.copies.now(),
     };

@@ -34,7 +34,7 @@ impl Cluster {
 #[derive(Debug, Clone, Default)]
 pub(super) struct SiteMetrics {
     redundancy: Option<Redundancy>,
-    service: Option<NodeLocalService>,
+    maintenance: Option<NodeLocalService>,
     rollout: Option<MemberRollout>,
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
@@ -50,8 +50,8 @@ impl SiteMetrics {
         if let Some(redundancy) = parts.records.get("redundancy") {
             self.redundancy = redundancy.clone().and_then(|value| serde_json::from_value(value).ok());
         }
-        if let Some(service) = parts.records.get("nodeLocalService") {
-            self.service = service.clone().and_then(|value| serde_json::from_value(value).ok());
+        if let Some(maintenance) = parts.records.get("nodeLocalService") {
+            self.maintenance = maintenance.clone().and_then(|value| serde_json::from_value(value).ok());
         }
         if let Some(rollout) = parts.records.get("memberRollout") {
             self.rollout = rollout.clone().and_then(|value| serde_json::from_value(value).ok());
@@ -134,8 +134,9 @@ impl Collector for Sites {
             MetricType::Gauge,
         )?;
         for (site, site_metrics) in &sites {
-            if let Some(service) = &site_metrics.service {
-                let (operation, phase) = (format!("{:?}", service.operation), format!("{:?}", service.phase));
+            if let Some(maintenance) = &site_metrics.maintenance {
+                let (operation, phase) =
+                    (format!("{:?}", maintenance.operation), format!("{:?}", maintenance.phase));
                 let labels = labels(site, [("operation", &operation), ("phase", &phase)]);
                 metric.encode_family(&labels)?.encode_gauge(&1_i64)?;
             }
@@ -214,7 +215,7 @@ const PER_SITE: &[(&str, &str, Read)] = &[
     (
         "service_phase_start_timestamp_seconds",
         "Start of the current phase of a hold or a replacement, in seconds since the epoch",
-        |f| seconds(f.service.as_ref()?.phase_started_at),
+        |f| seconds(f.maintenance.as_ref()?.phase_started_at),
     ),
     (
         "member_rollout_since_timestamp_seconds",
@@ -225,7 +226,7 @@ const PER_SITE: &[(&str, &str, Read)] = &[
     (
         "service_start_timestamp_seconds",
         "Start of a hold or a replacement, in seconds since the epoch",
-        |f| seconds(f.service.as_ref()?.started_at),
+        |f| seconds(f.maintenance.as_ref()?.started_at),
     ),
 ];
 
@@ -387,9 +388,9 @@ mod tests {
                 {"nodeId": "02".repeat(32), "observed": true, "resyncQueueLength": 7, "blockErrors": 1},
             ],
         });
-        let service = json!({"pool": "fast", "kubernetesNode": "kn-1",
+        let maintenance = json!({"pool": "fast", "kubernetesNode": "kn-1",
             "operation": "OutOfService", "phase": "Waiting", "startedAt": "2026-01-02T03:00:00Z"});
-        parts.records = [("redundancy", Some(redundancy)), ("nodeLocalService", Some(service))].into();
+        parts.records = [("redundancy", Some(redundancy)), ("nodeLocalService", Some(maintenance))].into();
         parts
     }
 
@@ -469,7 +470,7 @@ mod tests {
         site_metrics.take(&Parts::default());
         assert!(
             site_metrics.redundancy.is_some()
-                && site_metrics.service.is_some()
+                && site_metrics.maintenance.is_some()
                 && site_metrics.conditions.len() == 1
         );
         let gone = Parts {
@@ -480,7 +481,7 @@ mod tests {
         site_metrics.take(&gone);
         assert!(
             site_metrics.redundancy.is_none()
-                && site_metrics.service.is_none()
+                && site_metrics.maintenance.is_none()
                 && site_metrics.conditions.is_empty()
         );
     }

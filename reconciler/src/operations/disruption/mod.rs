@@ -135,9 +135,10 @@ pub(crate) fn hold_state(hold: &NodeLocalService) -> &'static str {
 
 /// An operation in progress on a member or the layout, or a problem that must be fixed first.
 fn blocking_operation(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
-    if let Some(service) = input.service.filter(|service| service.is_under_way()) {
-        let what = if service.is_hold() { hold_state(service) } else { "is having its identity replaced" };
-        return Some(format!("{} {what}", service.member()));
+    if let Some(maintenance) = input.service.filter(|maintenance| maintenance.is_under_way()) {
+        let what =
+            if maintenance.is_hold() { hold_state(maintenance) } else { "is having its identity replaced" };
+        return Some(format!("{} {what}", maintenance.member()));
     }
     if let Some(busy) = &facts.site.busy {
         return Some(busy.what.clone());

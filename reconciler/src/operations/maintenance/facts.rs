@@ -34,7 +34,7 @@ const OVERDUE: i64 = 60;
 pub(super) fn of_hold(
     input: &Input<'_>,
     member_name: &MemberName,
-    service: &NodeLocalService,
+    maintenance: &NodeLocalService,
     request: Annotation,
     now: Time,
 ) -> HoldFacts {
@@ -65,7 +65,7 @@ pub(super) fn of_hold(
         proof: content(kubernetes, member_name).and_then(|()| proof(input)),
         one_copy: has_one_copy(kubernetes),
         rest: Err("the members of the pools are not known".to_owned()),
-        rest_proof: rest_proof(input, service.garage_node_id),
+        rest_proof: rest_proof(input, maintenance.garage_node_id),
         fault: None,
         others: others(garage, &BTreeSet::new(), input.proof),
         state: state(input, member_name, None),
@@ -73,9 +73,9 @@ pub(super) fn of_hold(
         startable: Err("the members of the pools are not known".to_owned()),
         manages: input.settings.manage,
         pods: pods(live, now),
-        process_ended: has_ended(kubernetes, live, service.pod_uid.as_deref())
-            || had_ended_before(kubernetes, live, service),
-        identity: service.garage_node_id,
+        process_ended: has_ended(kubernetes, live, maintenance.pod_uid.as_deref())
+            || had_ended_before(kubernetes, live, maintenance),
+        identity: maintenance.garage_node_id,
         is_up: None,
         is_silent: false,
         own_served: false,
@@ -95,11 +95,11 @@ pub(super) fn of_hold(
         facts.layout = evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why));
         facts.free_space = free_space(core, &storage, facts.identity);
         if let Some(id) = facts.identity {
-            let other = facts.other_identity.or(service.returned_as).filter(|id| !elsewhere.contains(id));
+            let other = facts.other_identity.or(maintenance.returned_as).filter(|id| !elsewhere.contains(id));
             let is_up = evaluate::is_seen_up(garage, core, id);
-            facts.own_served = is_up || seen_since(core, id, now, service.phase_started_at);
+            facts.own_served = is_up || seen_since(core, id, now, maintenance.phase_started_at);
             facts.is_up = Some(is_up || other.is_some_and(|id| evaluate::is_seen_up(garage, core, id)));
-            let within = silent_after(service, now);
+            let within = silent_after(maintenance, now);
             facts.is_silent =
                 !other.iter().chain([&id]).any(|id| evaluate::is_heard(garage, core, *id, within));
             facts.fault = fault(garage, core, id).map(str::to_owned);
@@ -158,23 +158,23 @@ fn has_ended(kubernetes: &KubernetesView, live: Option<&LiveObjects>, pod: Optio
 fn had_ended_before(
     kubernetes: &KubernetesView,
     live: Option<&LiveObjects>,
-    service: &NodeLocalService,
+    maintenance: &NodeLocalService,
 ) -> bool {
-    let is_beginning = service.phase == ServicePhase::Deactivating
-        && service.activation_returns.is_none_or(|returns| returns == 0)
-        && service.pod_uid.is_none();
+    let is_beginning = maintenance.phase == ServicePhase::Deactivating
+        && maintenance.activation_returns.is_none_or(|returns| returns == 0)
+        && maintenance.pod_uid.is_none();
     live.filter(|_| is_beginning).is_some_and(|live| {
         live.pods.as_ref().is_ok_and(|pods| last_run::has_ended(kubernetes, &live.pair, pods))
     })
 }
 
 /// For how many seconds no node may have heard from the member. If its process was seen to exit, only the time since then counts.
-fn silent_after(service: &NodeLocalService, now: Time) -> u64 {
+fn silent_after(maintenance: &NodeLocalService, now: Time) -> u64 {
     // Garage counts whole seconds, and was asked a moment ago.
     const ROUNDED: i64 = 3;
     let since_end =
-        service.process_ended_at.and_then(|ended| u64::try_from(now.seconds_since(ended) - ROUNDED).ok());
-    match service.process_ended_at {
+        maintenance.process_ended_at.and_then(|ended| u64::try_from(now.seconds_since(ended) - ROUNDED).ok());
+    match maintenance.process_ended_at {
         Some(_) => since_end.unwrap_or(0).min(evaluate::SILENT_AFTER),
         None => evaluate::SILENT_AFTER,
     }

@@ -65,29 +65,30 @@ impl ServiceStep {
 
 /// The member of the operation in progress, or else of the current request.
 pub fn subject(cluster: &GarageCluster) -> Option<MemberName> {
-    let service = cluster.service();
-    if let Some(service) = service.filter(|service| service.is_under_way()) {
-        return service.pair();
+    let maintenance = cluster.service();
+    if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.is_under_way()) {
+        return maintenance.pair();
     }
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.clone()).unwrap_or_default();
     let requests = Requests::read(cluster, &spent);
     let replace = requests.replace.as_ref().and_then(|request| request.as_ref().ok());
     if requests.hold.is_none()
         && replace.is_some()
-        && service.is_some_and(|service| refill::is_answered(replace, service))
+        && maintenance.is_some_and(|maintenance| refill::is_answered(replace, maintenance))
     {
         // A completed request that stays in Git costs nothing.
         return None;
     }
-    requests.pair().cloned()
+    requests.member().cloned()
 }
 
 /// The member whose Node and Pods a reconcile reads live: the [`subject`], or its successor.
 pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
     let member = subject(cluster)?;
-    let service =
-        cluster.service().filter(|service| !service.is_hold() && service.pair().as_ref() == Some(&member));
-    Some(service.and_then(NodeLocalService::successor).unwrap_or(member))
+    let maintenance = cluster
+        .service()
+        .filter(|maintenance| !maintenance.is_hold() && maintenance.pair().as_ref() == Some(&member));
+    Some(maintenance.and_then(NodeLocalService::successor).unwrap_or(member))
 }
 
 /// H10: the member that must not be started, from the intent to stop it until its release. If the record was lost, it is the
@@ -95,15 +96,15 @@ pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
 /// since the request is started again.
 pub fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
     let cluster = &kubernetes.cluster;
-    let service = cluster.service();
-    if let Some(service) = service.filter(|service| service.phase != Phase::Waiting) {
-        return if service.is_off() { service.pair() } else { None };
+    let maintenance = cluster.service();
+    if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.phase != Phase::Waiting) {
+        return if maintenance.is_off() { maintenance.pair() } else { None };
     }
     let member = Requests::read(cluster, &spent(kubernetes)).hold?.ok()?;
-    let was_active = |service: &NodeLocalService| {
-        service.activation_seen == Some(true) && service.pair().as_ref() == Some(&member)
+    let was_active = |maintenance: &NodeLocalService| {
+        maintenance.activation_seen == Some(true) && maintenance.pair().as_ref() == Some(&member)
     };
-    if service.is_some_and(was_active) {
+    if maintenance.is_some_and(was_active) {
         return None;
     }
     let is_stopped = backend::of(&member).is_stopped(kubernetes);
@@ -111,13 +112,13 @@ pub fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
 }
 
 /// If a waiting replacement is withdrawn, the release of the preceding hold continues.
-fn released_before(service: &NodeLocalService) -> Option<NodeLocalService> {
-    let only_waited = !service.is_hold() && service.phase == Phase::Waiting;
-    (only_waited && service.proven.is_some()).then(|| NodeLocalService {
+fn released_before(maintenance: &NodeLocalService) -> Option<NodeLocalService> {
+    let only_waited = !maintenance.is_hold() && maintenance.phase == Phase::Waiting;
+    (only_waited && maintenance.proven.is_some()).then(|| NodeLocalService {
         operation: ServiceOperation::OutOfService,
         phase: Phase::Restoring,
         successor_node: None,
-        ..service.clone()
+        ..maintenance.clone()
     })
 }
 
@@ -126,18 +127,19 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     let cluster = &input.observation.kubernetes.cluster;
     // The removal of a dead member ends its released hold, which would otherwise start it again.
     let removed = cluster.removal_under_way().map(|removal| &removal.member);
-    let previous =
-        cluster.service().filter(|service| !service.is_hold() || removed != Some(&service.member()));
+    let previous = cluster
+        .service()
+        .filter(|maintenance| !maintenance.is_hold() || removed != Some(&maintenance.member()));
     let spent = spent(&input.observation.kubernetes);
     let requests = Requests::read(cluster, &spent);
     let returning = previous.filter(|_| requests.replace.is_none()).and_then(released_before);
     let previous = returning.as_ref().or(previous);
-    let mut step = match previous.filter(|service| service.is_under_way()) {
-        Some(service) if !service.is_hold() => refill_step(input, previous, &requests, now),
-        Some(service) => match (service.pair(), &requests.hold, &requests.replace) {
+    let mut step = match previous.filter(|maintenance| maintenance.is_under_way()) {
+        Some(maintenance) if !maintenance.is_hold() => refill_step(input, previous, &requests, now),
+        Some(maintenance) => match (maintenance.pair(), &requests.hold, &requests.replace) {
             // The disk was swapped, and its replacement is authorized now.
             (Some(member), None, Some(Ok(request)))
-                if service.phase == Phase::Restoring
+                if maintenance.phase == Phase::Restoring
                     && request.pair == member
                     && (facts::is_active_again(input, &member) || facts::is_gone(input, &member)) =>
             {
@@ -149,26 +151,26 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
                     Some(Ok(asked)) if *asked == member => Annotation::Matches,
                     Some(_) => Annotation::Differs,
                 };
-                hold_step(input, &member, service, request, now)
+                hold_step(input, &member, maintenance, request, now)
             }
             // A record without a valid member name has no effect.
             (None, ..) => ServiceStep::default(),
         },
         None => match (&requests.hold, &requests.replace) {
             (Some(Ok(member)), _) => {
-                let waiting = previous.filter(|service| {
-                    service.is_hold()
-                        && service.phase == Phase::Waiting
-                        && service.pair().as_ref() == Some(member)
+                let waiting = previous.filter(|maintenance| {
+                    maintenance.is_hold()
+                        && maintenance.phase == Phase::Waiting
+                        && maintenance.pair().as_ref() == Some(member)
                 });
                 let begun;
-                let service = if let Some(service) = waiting {
-                    service
+                let maintenance = if let Some(maintenance) = waiting {
+                    maintenance
                 } else {
                     begun = hold::begin(member, now);
                     &begun
                 };
-                hold_step(input, member, service, Annotation::Matches, now)
+                hold_step(input, member, maintenance, Annotation::Matches, now)
             }
             (None, Some(Ok(_))) => refill_step(input, previous, &requests, now),
             // A finished operation stays on record. One that only waited is dropped with its request.
@@ -220,16 +222,16 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
 }
 
 fn finished(input: &Input<'_>, previous: Option<&NodeLocalService>) -> ServiceStep {
-    let Some(service) = previous.filter(|service| service.phase != Phase::Waiting) else {
+    let Some(maintenance) = previous.filter(|maintenance| maintenance.phase != Phase::Waiting) else {
         return ServiceStep::default();
     };
-    let Some(member) = service.pair() else { return ServiceStep::default() };
-    let mut step = ServiceStep { service: Some(service.clone()), ..ServiceStep::default() };
-    if service.is_hold() {
+    let Some(member) = maintenance.pair() else { return ServiceStep::default() };
+    let mut step = ServiceStep { service: Some(maintenance.clone()), ..ServiceStep::default() };
+    if maintenance.is_hold() {
         step.out_of_service = Some(hold::in_service(&member).written());
     } else {
         // Without its request, a True is removed, because it would seem to answer the next request. A failure stays visible.
-        let reported = service
+        let reported = maintenance
             .replacement
             .as_ref()
             .map(|done| refill::completed(&member, done, &input.observation.garage));
@@ -241,12 +243,12 @@ fn finished(input: &Input<'_>, previous: Option<&NodeLocalService>) -> ServiceSt
 fn hold_step(
     input: &Input<'_>,
     member: &MemberName,
-    service: &NodeLocalService,
+    maintenance: &NodeLocalService,
     request: Annotation,
     now: Time,
 ) -> ServiceStep {
-    let facts = facts::of_hold(input, member, service, request, now);
-    let step = hold::plan(&facts, service);
+    let facts = facts::of_hold(input, member, maintenance, request, now);
+    let step = hold::plan(&facts, maintenance);
     ServiceStep {
         service: step.service,
         spent: SpentRequests::default(),
@@ -265,15 +267,15 @@ fn refill_step(
     now: Time,
 ) -> ServiceStep {
     let request = requests.replace.as_ref().and_then(|request| request.as_ref().ok());
-    let member = previous.filter(|service| service.is_under_way()).and_then(NodeLocalService::pair);
+    let member = previous.filter(|maintenance| maintenance.is_under_way()).and_then(NodeLocalService::pair);
     let Some(member) = member.or_else(|| request.map(|request| request.pair.clone())) else {
         return finished(input, previous);
     };
     let facts = refill::read(input, &member, request, previous, facts::allowed(input), now);
     let mut step = refill::step(&facts, previous);
     // N150: the replacement ends only once the old disk can no longer start.
-    let ending = previous.filter(|service| service.phase == Phase::RepairingPins);
-    if let Some(old) = ending.and_then(|service| Some(service.replacement.as_ref()?.old_node_id))
+    let ending = previous.filter(|maintenance| maintenance.phase == Phase::RepairingPins);
+    if let Some(old) = ending.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id))
         && input.settings.manage
         && input.settings.own_image.is_some()
         && step.service.as_ref().is_some_and(|next| next.phase == Phase::Completed)

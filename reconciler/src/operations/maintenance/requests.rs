@@ -27,7 +27,9 @@ impl Requests {
         // A replacement that is done keeps its condition while `status.nodeLocalService` is about it and no hold is requested.
         let is_answered = |request: &ReplaceRequest| {
             hold.is_none()
-                && cluster.service().is_some_and(|service| refill::is_answered(Some(request), service))
+                && cluster
+                    .service()
+                    .is_some_and(|maintenance| refill::is_answered(Some(request), maintenance))
         };
         let is_spent = |request: &ReplaceRequest| spent.is_spent_replacement(&request.to_string());
         Self {
@@ -42,7 +44,7 @@ impl Requests {
         }
     }
 
-    pub(super) fn pair(&self) -> Option<&MemberName> {
+    pub(super) fn member(&self) -> Option<&MemberName> {
         match (&self.hold, &self.replace) {
             (Some(Ok(member)), _) => Some(member),
             (None, Some(Ok(request))) => Some(&request.pair),
@@ -113,9 +115,9 @@ fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
 }
 
 /// The request that a record answered.
-fn completed(service: &NodeLocalService) -> Option<String> {
-    let done = service.replacement.as_ref().filter(|_| service.phase == ServicePhase::Completed)?;
-    Some(ReplaceRequest { pair: service.pair()?, old_node_id: done.old_node_id }.to_string())
+fn completed(maintenance: &NodeLocalService) -> Option<String> {
+    let done = maintenance.replacement.as_ref().filter(|_| maintenance.phase == ServicePhase::Completed)?;
+    Some(ReplaceRequest { pair: maintenance.pair()?, old_node_id: done.old_node_id }.to_string())
 }
 
 fn is_identity_of(kubernetes: &KubernetesView, done: &ReplaceRequest) -> bool {

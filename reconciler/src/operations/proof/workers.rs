@@ -100,7 +100,7 @@ impl Workers {
         let mut out = Self::default();
         let mut ids: Vec<u64> = list.iter().map(|w| w.id).collect();
         ids.sort_unstable();
-        if ids.windows(2).any(|pair| pair[0] == pair[1]) {
+        if ids.windows(2).any(|member| member[0] == member[1]) {
             return None;
         }
         let mut sync: [Option<&Worker>; 5] = [None; 5];

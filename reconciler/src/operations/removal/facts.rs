@@ -20,7 +20,7 @@ use crate::proof::{self, Timings};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Context<'a> {
     /// The hold or the replacement.
-    pub(crate) service: Option<&'a NodeLocalService>,
+    pub(crate) maintenance: Option<&'a NodeLocalService>,
     /// The waiting times.
     pub(crate) timings: &'a Timings,
 }
@@ -131,6 +131,6 @@ fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Chec
 /// A dead member never returns from a hold or a restart, so those do not keep its own removal waiting.
 fn idle(cluster: &GarageCluster, context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Check {
     let mut stored = Stored::new(cluster, []);
-    stored.service = context.service;
+    stored.maintenance = context.maintenance;
     Start::of_member(Kind::Removal, &current.member, is_acknowledged).may_begin(&stored.activities())
 }

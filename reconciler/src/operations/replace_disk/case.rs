@@ -61,7 +61,9 @@ pub fn is_connected(node: &GarageNode) -> bool {
 
 /// The record of a hold of this member.
 pub fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
-    site.cluster.service().filter(|service| service.is_hold() && service.pair().as_ref() == Some(member))
+    site.cluster
+        .service()
+        .filter(|maintenance| maintenance.is_hold() && maintenance.pair().as_ref() == Some(member))
 }
 
 /// Whether the operator is stopping the member, or has stopped it.

@@ -671,10 +671,10 @@ impl Facts {
     /// Whether the identity with which the replacement began has been replaced, by whichever client.
     fn is_replaced(&self) -> bool {
         let Self { site, record, .. } = self;
-        let service = site.cluster.service();
+        let maintenance = site.cluster.service();
         request::is_completed(site, &record.replacement())
             || begin::has_another_identity(site, record)
-                && !service.is_some_and(NodeLocalService::moves_identity)
+                && !maintenance.is_some_and(NodeLocalService::moves_identity)
     }
 
     fn is_replacement_requested(&self) -> bool {

@@ -302,9 +302,9 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
             ),
         ));
     }
-    if let Some(renewed) = step.record.member.as_ref().filter(|member| member.phase == Phase::Deleting) {
+    if let Some(restarted) = step.record.member.as_ref().filter(|member| member.phase == Phase::Deleting) {
         step.wake_after = Some(SOON);
-        return Err((Reason::RollingOut, format!("{old}: {} is restarting", renewed.member())));
+        return Err((Reason::RollingOut, format!("{old}: {} is restarting", restarted.member())));
     }
     let stuck = stuck(members, &outdated, &step.record);
     let goes_first = |first: &&First| match stuck {
@@ -376,16 +376,16 @@ fn returned(
 /// Advances the record of the restarting member by what was observed.
 fn follow(facts: &Facts<'_>, record: &mut MemberRollout) {
     let is_overdue = is_overdue(record, facts.now);
-    let Some(renewed) = &mut record.member else { return };
-    match (renewed.phase, facts.named) {
+    let Some(restarted) = &mut record.member else { return };
+    match (restarted.phase, facts.named) {
         (Phase::Leaving | Phase::Deleting, NamedPod::Gone | NamedPod::Cached { is_there: Some(false) }) => {
-            renewed.phase = Phase::Returning;
+            restarted.phase = Phase::Returning;
         }
         // Whoever was to delete it did not come to it.
         (Phase::Deleting, NamedPod::Cached { is_there: Some(true) }) if is_overdue => {
-            (renewed.phase, renewed.since) = (Phase::Leaving, facts.now);
+            (restarted.phase, restarted.since) = (Phase::Leaving, facts.now);
         }
-        (Phase::Returning, NamedPod::Gone) if has_returned(facts, renewed) => {
+        (Phase::Returning, NamedPod::Gone) if has_returned(facts, restarted) => {
             record.member = None;
             record.since = Some(facts.now);
         }
@@ -394,10 +394,10 @@ fn follow(facts: &Facts<'_>, record: &mut MemberRollout) {
 }
 
 /// Its new Pod runs, and all have caught up. The first reconcile that sees a new Pod withdraws `DisruptionAllowed` automatically.
-fn has_returned(facts: &Facts<'_>, renewed: &RenewedMember) -> bool {
+fn has_returned(facts: &Facts<'_>, restarted: &RenewedMember) -> bool {
     let Some(members) = &facts.pools.members else { return false };
     let waits = !facts.pools.by_hand && facts.no_spare.is_none();
-    match members.iter().find(|member| Some(&member.pair) == renewed.pair().as_ref()) {
+    match members.iter().find(|member| Some(&member.pair) == restarted.pair().as_ref()) {
         // It is no longer a member. `DisruptionAllowed` reports what the site lacks without it.
         None => true,
         Some(member) => member.runs && (facts.allowed.is_ok() || !waits),
@@ -447,7 +447,7 @@ fn renew(
         if !has_turn(facts, member.node, facts.now.plus_seconds(facts.leaves)) {
             return turn();
         }
-        step.record.member = Some(renewed(facts, member, pod, Phase::Leaving));
+        step.record.member = Some(restart_of(facts, member, pod, Phase::Leaving));
         return rolling(format!("{member_name} is next, and its clients are being sent to other members"));
     };
     if facts.now.seconds_since(leaving.since) < facts.leaves {
@@ -461,13 +461,13 @@ fn renew(
     rolling(format!("{member_name} is restarting"))
 }
 
-fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {
+fn restart_of(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {
     let (garage_node, pool, kubernetes_node) = member.pair.to_record();
     RenewedMember { pool, kubernetes_node, garage_node, pod_uid: pod.uid.clone(), phase, since: facts.now }
 }
 
 fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut RolloutDecision) {
-    step.record.member = Some(renewed(facts, member, pod, Phase::Deleting));
+    step.record.member = Some(restart_of(facts, member, pod, Phase::Deleting));
     step.delete = Some(pod.clone());
     step.wake_after = Some(SOON);
 }

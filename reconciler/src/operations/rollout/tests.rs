@@ -235,10 +235,10 @@ fn where_no_member_ever_started_the_next_one_is_renewed_when_the_first_one_runs(
     site.members().iter_mut().for_each(ends);
     site.allowed = Err("no answer from any Garage Pod".to_owned());
     assert_eq!(site.next(), "pod-1");
-    let mut renewed = member(1);
-    renewed.pod.as_mut().unwrap().uid = "new-1".to_owned();
-    ends(&mut renewed);
-    site.members()[0] = renewed;
+    let mut restarted = member(1);
+    restarted.pod.as_mut().unwrap().uid = "new-1".to_owned();
+    ends(&mut restarted);
+    site.members()[0] = restarted;
     for _ in 0..100 {
         assert_eq!(site.reconcile().delete, None, "the new configuration does not start either");
     }

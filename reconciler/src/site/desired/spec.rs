@@ -90,18 +90,18 @@ impl<'a> ClusterView<'a> {
     }
 
     /// A hold or a refill that is not finished.
-    pub(crate) fn service_in_progress(&self) -> Option<&'static str> {
+    pub(crate) fn maintenance_in_progress(&self) -> Option<&'static str> {
         if self.cluster.exclusive_removal().is_some() {
             return Some("a removal");
         }
         // A request that still waits for its gate has changed nothing yet.
-        let service = self.cluster.service().filter(|service| service.is_under_way())?;
-        Some(if service.is_hold() { "a hold" } else { "a replacement" })
+        let maintenance = self.cluster.service().filter(|maintenance| maintenance.is_under_way())?;
+        Some(if maintenance.is_hold() { "a hold" } else { "a replacement" })
     }
 
     /// The member that returns from a hold just now.
     pub(crate) fn returning_member(&self) -> Option<MemberName> {
-        self.cluster.service().filter(|service| service.phase == ServicePhase::Restoring)?.pair()
+        self.cluster.service().filter(|maintenance| maintenance.phase == ServicePhase::Restoring)?.pair()
     }
 
     pub(crate) fn status_layout_version(&self) -> Option<i64> {
@@ -326,17 +326,17 @@ fn worker_variables(spec: &GarageClusterSpec) -> BTreeMap<&'static str, String> 
 }
 
 fn service(spec: &GarageClusterSpec) -> ServiceInput {
-    let service = spec.network.as_ref().and_then(|network| network.service.clone()).unwrap_or_default();
+    let maintenance = spec.network.as_ref().and_then(|network| network.service.clone()).unwrap_or_default();
     let mut rest: Vec<(&'static str, Value)> = Vec::new();
-    rest.extend(service.load_balancer_ip.map(|ip| ("loadBalancerIP", ip.into())));
+    rest.extend(maintenance.load_balancer_ip.map(|ip| ("loadBalancerIP", ip.into())));
     rest.extend(
-        list(&service.load_balancer_source_ranges).map(|ranges| ("loadBalancerSourceRanges", ranges)),
+        list(&maintenance.load_balancer_source_ranges).map(|ranges| ("loadBalancerSourceRanges", ranges)),
     );
-    rest.extend(service.external_traffic_policy.map(|policy| ("externalTrafficPolicy", policy.into())));
+    rest.extend(maintenance.external_traffic_policy.map(|policy| ("externalTrafficPolicy", policy.into())));
     ServiceInput {
-        service_type: service.r#type,
-        labels: service.labels,
-        annotations: service.annotations,
+        service_type: maintenance.r#type,
+        labels: maintenance.labels,
+        annotations: maintenance.annotations,
         rest,
     }
 }

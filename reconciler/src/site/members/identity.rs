@@ -47,17 +47,18 @@ pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
 /// The member whose pins a replacement is moving, with the old and the new identity. If the role goes to a successor, no pin
 /// moves: the records of both follow the layout.
 pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<NodeId>)> {
-    let service = input.observation.kubernetes.cluster.service();
-    let service = service.filter(|service| service.moves_identity() && service.successor_node.is_none())?;
-    let replacement = service.replacement.as_ref()?;
-    Some((service.pair()?, replacement.old_node_id, replacement.new_node_id))
+    let maintenance = input.observation.kubernetes.cluster.service();
+    let maintenance = maintenance
+        .filter(|maintenance| maintenance.moves_identity() && maintenance.successor_node.is_none())?;
+    let replacement = maintenance.replacement.as_ref()?;
+    Some((maintenance.pair()?, replacement.old_node_id, replacement.new_node_id))
 }
 
 /// The member whose role is moving to a successor, and that successor.
 pub fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
-    let service = input.observation.kubernetes.cluster.service();
-    let service = service.filter(|service| service.moves_identity())?;
-    Some((service.pair()?, service.successor()?))
+    let maintenance = input.observation.kubernetes.cluster.service();
+    let maintenance = maintenance.filter(|maintenance| maintenance.moves_identity())?;
+    Some((maintenance.pair()?, maintenance.successor()?))
 }
 
 /// The identity that currently holds the role during a replacement. A Node that is recreated meanwhile is claimed for it.

@@ -73,7 +73,7 @@ fn is_known(pod: &Pod, found_at: Timestamp, view: &KubernetesView, memory: &Memo
     }
     // A replacement can give the data disks to a member with another name, and a member that was dead may have no entry.
     let has_replaced = disk_check::contradicts_record(pod, memory, view)
-        || view.cluster.service().is_some_and(|service| service.replacement.is_some())
+        || view.cluster.service().is_some_and(|maintenance| maintenance.replacement.is_some())
         || !super::retired(view).is_empty();
     let member = pods::member_of(pod).map(|name| Statement::Member(name.to_string()));
     older.any(|stored| has_replaced || Fact::read(&stored.entry).map(|fact| fact.statement) == member)

@@ -61,8 +61,8 @@ impl Past {
         let mut replaced_identities = cluster.replaced_identities();
         replaced_identities.retain(|id| !is_in_layout_on_record(*id, view));
         // N150: the list has the old identity before its replacement ends.
-        let ending = cluster.service().filter(|service| service.phase == ServicePhase::RepairingPins);
-        let old = ending.and_then(|service| Some(service.replacement.as_ref()?.old_node_id));
+        let ending = cluster.service().filter(|maintenance| maintenance.phase == ServicePhase::RepairingPins);
+        let old = ending.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
         replaced_identities.extend(old.filter(|id| !replaced_identities.contains(id)));
         Self {
             removed: cluster.member_removal().map(|record| record.removed.clone()).unwrap_or_default(),

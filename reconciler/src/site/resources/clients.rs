@@ -133,7 +133,7 @@ pub(crate) fn plan(
             }
             Some(member) if member.is_left_alone() => Serving::Unknown,
             _ if pods::is_closed(pod) => Serving::Unavailable,
-            Some(member) if member.held || is_renewed(input, pod) => Serving::Unavailable,
+            Some(member) if member.held || is_being_restarted(input, pod) => Serving::Unavailable,
             _ => assess(pod, input),
         };
         let mut lasts = |run: Incarnation, serves: bool| {
@@ -176,9 +176,9 @@ pub(crate) fn plan(
 }
 
 /// Whether a rollout restarts this member next.
-fn is_renewed(input: &Input<'_>, pod: &Pod) -> bool {
-    let renewed = input.observation.kubernetes.cluster.renewed_member();
-    renewed.is_some_and(|renewed| pod.metadata.uid.as_deref() == Some(renewed.pod_uid.as_str()))
+fn is_being_restarted(input: &Input<'_>, pod: &Pod) -> bool {
+    let restarted = input.observation.kubernetes.cluster.renewed_member();
+    restarted.is_some_and(|restarted| pod.metadata.uid.as_deref() == Some(restarted.pod_uid.as_str()))
 }
 
 fn is_of_storage(pod: &Pod) -> bool {

@@ -115,7 +115,7 @@ pub(crate) fn plan(
         return;
     }
     // This precedes the check of staged changes, because a replacement stages two of its own.
-    if let Some(service) = cluster.service_in_progress() {
+    if let Some(service) = cluster.maintenance_in_progress() {
         let waits = !due.is_empty();
         // A member that returns from a hold after another client removed its role waits for nothing else.
         let returning =

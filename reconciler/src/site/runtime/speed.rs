@@ -240,8 +240,12 @@ pub(crate) fn plan(
     let mut refills = BTreeMap::new();
     let Some(checks) = Checks::read(&input.observation.garage) else { return refills };
     let now = Time::new(now);
-    let replaced =
-        input.observation.kubernetes.cluster.service().and_then(|service| service.replacement.as_ref());
+    let replaced = input
+        .observation
+        .kubernetes
+        .cluster
+        .service()
+        .and_then(|maintenance| maintenance.replacement.as_ref());
     let replaced = replaced.and_then(|replacement| replacement.completed_at);
     if replaced.is_some_and(|at| (0..REPLACED).contains(&now.seconds_since(at))) {
         step.wake_within(SOON);

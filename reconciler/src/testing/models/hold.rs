@@ -187,10 +187,10 @@ impl World {
 
     /// The condition says that only a restart of the machine ends the doubt.
     fn asks_for_a_restart(&self) -> bool {
-        self.service().is_some_and(|service| {
-            service.unverified == Some(true)
-                && service.termination_unconfirmed_since.is_some()
-                && service.boot_id == Some(self.boot.to_string())
+        self.service().is_some_and(|maintenance| {
+            maintenance.unverified == Some(true)
+                && maintenance.termination_unconfirmed_since.is_some()
+                && maintenance.boot_id == Some(self.boot.to_string())
         })
     }
 }
@@ -243,7 +243,7 @@ impl Hold {
     fn facts(&self, world: &World) -> HoldFacts {
         let no = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
         let others = world.others;
-        let announced = world.service().is_some_and(|service| service.phase == Phase::Deactivating);
+        let announced = world.service().is_some_and(|maintenance| maintenance.phase == Phase::Deactivating);
         let old = self.bug == Bug::ActsOnAnOldGate && announced;
         let cordoned = world.cordoned && !(self.bug == Bug::IgnoresALateCordon && announced);
         HoldFacts {
@@ -286,7 +286,7 @@ impl Hold {
             process_ended: if self.bug == Bug::BelievesAnyEnd {
                 world.ended.is_some()
             } else {
-                let recorded = world.service().and_then(|service| service.pod_uid.clone());
+                let recorded = world.service().and_then(|maintenance| maintenance.pod_uid.clone());
                 recorded.is_some() && recorded == world.ended.map(uid)
             },
             identity: Some(identity()),
@@ -303,15 +303,15 @@ impl Hold {
 
     fn reads(&self, world: &mut World) {
         // As `maintenance::step`: what is finished stays on record until it is requested again.
-        let waiting = world.service().is_none_or(|service| service.phase == Phase::InService);
+        let waiting = world.service().is_none_or(|maintenance| maintenance.phase == Phase::InService);
         if waiting && !world.asked {
             return;
         }
         let begun = begin(&self.member, at(world.now));
-        let service = if waiting { begun } else { world.stored.get().cloned().unwrap() };
-        let returned = service.phase == Phase::Deactivating && service.activation_returns > Some(0);
+        let maintenance = if waiting { begun } else { world.stored.get().cloned().unwrap() };
+        let returned = maintenance.phase == Phase::Deactivating && maintenance.activation_returns > Some(0);
         world.missed |= returned && world.up && !world.others;
-        let decided = plan(&self.facts(world), &service);
+        let decided = plan(&self.facts(world), &maintenance);
         let safe = decided.condition.as_ref().is_some_and(Condition::is_true);
         let stopped =
             decided.condition.as_ref().is_some_and(|reported| reported.reason == OutOfServiceReason::Stopped);
@@ -364,14 +364,14 @@ impl Hold {
                     world = self.next_state(&world, action).unwrap_or(world);
                 }
             }
-            let is_off = |service: &NodeLocalService| service.phase == Phase::OutOfService;
+            let is_off = |maintenance: &NodeLocalService| maintenance.phase == Phase::OutOfService;
             if asked && world.service().is_some_and(|s| is_off(s) && s.unverified == Some(true)) {
                 return true;
             }
             if asked && world.missed && world.service().is_some_and(|s| is_off(s) && s.proven != Some(true)) {
                 return true;
             }
-            let back = world.service().is_none_or(|service| service.phase == Phase::InService);
+            let back = world.service().is_none_or(|maintenance| maintenance.phase == Phase::InService);
             if !asked && back && world.up && world.is_on {
                 return true;
             }
@@ -610,16 +610,17 @@ impl Model for Hold {
                 matches!(&world.reconcile, Some(Reconcile::Decided { safe: true, .. }))
             }),
             Property::sometimes("a termination is not confirmed", |_, world: &World| {
-                world.service().is_some_and(|service| service.termination_unconfirmed_since.is_some())
+                world.service().is_some_and(|maintenance| maintenance.termination_unconfirmed_since.is_some())
             }),
             Property::sometimes("a broken member is stopped", |_, world: &World| {
                 world.service().is_some_and(|s| s.phase == Phase::OutOfService && s.unverified == Some(true))
             }),
             Property::sometimes("the member is stopped twice", |_, world: &World| {
-                world.service().is_some_and(|service| service.activation_returns == Some(1)) && !world.is_on
+                world.service().is_some_and(|maintenance| maintenance.activation_returns == Some(1))
+                    && !world.is_on
             }),
             Property::sometimes("the member is back", |_, world: &World| {
-                world.service().is_some_and(|service| service.phase == Phase::InService)
+                world.service().is_some_and(|maintenance| maintenance.phase == Phase::InService)
             }),
         ]
     }

@@ -281,7 +281,7 @@ impl World {
     }
 
     fn phase(&self) -> Option<Phase> {
-        self.stored.get().map(|service| service.phase)
+        self.stored.get().map(|maintenance| maintenance.phase)
     }
 
     fn violate(&mut self, what: &'static str) {
@@ -368,7 +368,7 @@ impl Refill {
                 acts.push(Act::Apply { version: world.version + 1 });
             }
             (Bug::DoesNotSettle, Some(Phase::Settling)) => {
-                let settled = |service| NodeLocalService { phase: Phase::RepairingPins, ..service };
+                let settled = |maintenance| NodeLocalService { phase: Phase::RepairingPins, ..maintenance };
                 next = Stored::new(next.get().cloned().map(settled));
             }
             _ => {}

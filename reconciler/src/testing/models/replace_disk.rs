@@ -140,7 +140,7 @@ impl State {
                 "startedAt": at(since), "phaseStartedAt": at(since)})
         };
         let is_held = self.annotations.contains_key(key::OUT_OF_SERVICE);
-        let (service, hold_reason) = match self.hold {
+        let (maintenance, hold_reason) = match self.hold {
             Hold::Out { since, is_proven } => {
                 (held("OutOfService", since), if is_proven { "SafeToService" } else { "NotProven" })
             }
@@ -159,7 +159,7 @@ impl State {
         let kept: BTreeMap<_, Value> =
             self.kept.iter().map(|(name, text)| (name, serde_json::from_str(text).unwrap())).collect();
         let status = json!({
-            "nodeLocalService": service, "keptVolumes": kept,
+            "nodeLocalService": maintenance, "keptVolumes": kept,
             "redundancy": {"verification": {"phase": phase, "requestToken": token, "startedAt": verified.map(at), "verifiedAt": verified.map(at)}},
             "conditions": [condition("FullyReplicated", reason == "Verified", reason), condition("NodeLocalOutOfService", hold_reason == "SafeToService", hold_reason)],
         });

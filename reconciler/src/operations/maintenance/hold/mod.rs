@@ -143,10 +143,10 @@ fn never_ran(facts: &HoldFacts) -> impl Iterator<Item = Action> {
     })
 }
 
-fn enter(service: &mut NodeLocalService, phase: Phase, now: Time) {
-    if service.phase != phase {
-        service.phase = phase;
-        service.phase_started_at = Some(now);
+fn enter(maintenance: &mut NodeLocalService, phase: Phase, now: Time) {
+    if maintenance.phase != phase {
+        maintenance.phase = phase;
+        maintenance.phase_started_at = Some(now);
     }
 }
 

@@ -100,13 +100,13 @@ fn off() -> HoldFacts {
 }
 
 fn in_phase(phase: Phase) -> NodeLocalService {
-    let mut service = begin(&pair(), at(-100));
-    service.phase = phase;
-    service.garage_node_id = Some(OWN.parse().unwrap());
-    service.pod_uid = Some("pod-uid".to_owned());
-    service.proven = Some(true);
-    service.missed_writes = Some(7);
-    service
+    let mut maintenance = begin(&pair(), at(-100));
+    maintenance.phase = phase;
+    maintenance.garage_node_id = Some(OWN.parse().unwrap());
+    maintenance.pod_uid = Some("pod-uid".to_owned());
+    maintenance.proven = Some(true);
+    maintenance.missed_writes = Some(7);
+    maintenance
 }
 
 fn reason(step: &HoldStep) -> Reason {
@@ -161,9 +161,9 @@ fn each_precondition_that_fails_waits_with_its_own_reason_and_goes_on_when_it_is
     let fixed = plan(&whole(), waiting.service.as_ref().unwrap());
     assert_eq!((reason(&fixed), phase(&fixed)), (Reason::Deactivating, Phase::Deactivating));
     assert_eq!(fixed.actions, [], "the intent is written before anything is done");
-    let service = fixed.service.unwrap();
-    assert_eq!(service.garage_node_id.unwrap().to_string(), OWN);
-    assert_eq!(service.pod_uid.as_deref(), Some("pod-uid"));
+    let maintenance = fixed.service.unwrap();
+    assert_eq!(maintenance.garage_node_id.unwrap().to_string(), OWN);
+    assert_eq!(maintenance.pod_uid.as_deref(), Some("pod-uid"));
 }
 
 #[rstest]
@@ -181,8 +181,8 @@ fn a_gate_that_closed_after_the_intent_removes_no_label(#[case] inject: Break) {
     let waiting = plan(&facts, &in_phase(Phase::Deactivating));
     assert_eq!(waiting.actions, []);
     assert_eq!(phase(&waiting), Phase::Waiting);
-    let service = waiting.service.unwrap();
-    assert_eq!((service.pod_uid, service.proven), (None, None), "it serves on");
+    let maintenance = waiting.service.unwrap();
+    assert_eq!((maintenance.pod_uid, maintenance.proven), (None, None), "it serves on");
 }
 
 #[test]
@@ -230,9 +230,9 @@ fn nothing_but_the_whole_truth_makes_a_disk_safe(#[case] inject: Break, #[case] 
     let mut facts = off();
     inject(&mut facts);
     for before in [Phase::Terminating, Phase::OutOfService] {
-        let mut service = in_phase(before);
-        service.safe_since = (before == Phase::OutOfService).then(|| at(-50));
-        let next = plan(&facts, &service);
+        let mut maintenance = in_phase(before);
+        maintenance.safe_since = (before == Phase::OutOfService).then(|| at(-50));
+        let next = plan(&facts, &maintenance);
         assert_eq!(reason(&next), expected, "{before:?}");
         assert_ne!(next.condition.unwrap().status, ConditionStatus::True);
         let unknown = expected == Reason::NotObserved;
@@ -257,12 +257,12 @@ fn a_pod_that_ended_on_a_ready_node_makes_the_disk_safe_and_it_stays_so() {
     let safe = plan(&off(), &in_phase(Phase::Terminating));
     assert_eq!((phase(&safe), reason(&safe)), (Phase::OutOfService, Reason::SafeToService));
     assert_eq!(safe.condition.as_ref().unwrap().status, ConditionStatus::True);
-    let service = safe.service.unwrap();
-    assert_eq!(service.safe_since, Some(at(0)));
+    let maintenance = safe.service.unwrap();
+    assert_eq!(maintenance.safe_since, Some(at(0)));
     let mut later = off();
     later.now = at(600);
-    let still = plan(&later, &service);
-    assert_eq!(still.service, Some(service));
+    let still = plan(&later, &maintenance);
+    assert_eq!(still.service, Some(maintenance));
     assert_eq!(still.condition, safe.condition);
 }
 
@@ -276,26 +276,26 @@ fn a_disk_is_safe_only_when_the_others_have_what_was_written_last(#[case] missed
     missed(&mut facts);
     let waits = plan(&facts, &in_phase(Phase::Terminating));
     assert_eq!((phase(&waits), reason(&waits)), (Phase::OutOfService, Reason::WaitingForCopies));
-    let mut service = waits.service.unwrap();
+    let mut maintenance = waits.service.unwrap();
     for (second, expected) in
         [(10, Reason::WaitingForCopies), (1390, Reason::WaitingForCopies), (1400, Reason::SafeToService)]
     {
         facts.now = at(second);
-        let next = plan(&facts, &service);
+        let next = plan(&facts, &maintenance);
         assert_eq!(reason(&next), expected, "{second}: {:?}", next.condition);
-        service = next.service.unwrap();
+        maintenance = next.service.unwrap();
     }
     // What others miss once it is off was never on its disk.
     (facts.now, facts.others.missed) = (at(9000), Ok(100));
-    assert_eq!(reason(&plan(&facts, &service)), Reason::SafeToService);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::SafeToService);
 }
 
 #[test]
 fn a_page_that_is_late_once_costs_no_wait_and_a_hold_from_before_writes_were_counted_stays_safe() {
     let mut late = off();
     late.others.missed = Err("late".to_owned());
-    let service = plan(&late, &in_phase(Phase::Terminating)).service.unwrap();
-    let safe = plan(&off(), &service);
+    let maintenance = plan(&late, &in_phase(Phase::Terminating)).service.unwrap();
+    let safe = plan(&off(), &maintenance);
     assert_eq!(reason(&safe), Reason::SafeToService);
     assert_eq!(reason(&plan(&late, safe.service.as_ref().unwrap())), Reason::SafeToService);
 
@@ -349,20 +349,20 @@ fn a_pod_that_vanished_with_its_node_not_ready_is_no_proof_and_both_ways_out_wor
         reported.contains("Ready") && reported.contains("node.kubernetes.io/out-of-service"),
         "{reported}"
     );
-    let service = unconfirmed.service.unwrap();
-    assert_eq!(service.termination_unconfirmed_since, Some(at(0)));
+    let maintenance = unconfirmed.service.unwrap();
+    assert_eq!(maintenance.termination_unconfirmed_since, Some(at(0)));
 
     // Ready again, but by a heartbeat from before: it may be the last word of the dead kubelet.
     facts.now = at(60);
     machine(&mut facts).ready = true;
-    assert_eq!(reason(&plan(&facts, &service)), Reason::TerminationUnconfirmed);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::TerminationUnconfirmed);
     machine(&mut facts).heartbeat = Some(at(50));
-    assert_eq!(reason(&plan(&facts, &service)), Reason::SafeToService);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::SafeToService);
 
     machine(&mut facts).ready = false;
     machine(&mut facts).heartbeat = Some(at(0));
     machine(&mut facts).out_of_service = true;
-    assert_eq!(reason(&plan(&facts, &service)), Reason::SafeToService);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::SafeToService);
 }
 
 /// A machine that was powered off before its Pod ended: the Pod object stays for good.
@@ -391,12 +391,12 @@ fn a_node_that_has_only_just_become_ready_again_is_given_a_minute_to_end_what_it
     let unconfirmed = plan(&facts, &in_phase(Phase::Terminating));
     assert_eq!(reason(&unconfirmed), Reason::TerminationUnconfirmed);
     assert!(unconfirmed.condition.as_ref().unwrap().message.contains("Ready again"), "{unconfirmed:?}");
-    let service = unconfirmed.service.unwrap();
+    let maintenance = unconfirmed.service.unwrap();
     machine(&mut facts).heartbeat = Some(at(50));
     facts.now = at(54);
-    assert_eq!(reason(&plan(&facts, &service)), Reason::TerminationUnconfirmed);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::TerminationUnconfirmed);
     facts.now = at(55);
-    assert_eq!(reason(&plan(&facts, &service)), Reason::SafeToService);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::SafeToService);
 }
 
 #[test]
@@ -447,10 +447,10 @@ fn a_node_object_that_is_gone_or_new_holds_the_member_all_the_same() {
 fn a_label_that_returns_is_withdrawn_counted_and_removed_only_while_the_others_carry_the_site() {
     let mut facts = off();
     label(&mut facts).value = Some("token".to_owned());
-    let mut service = in_phase(Phase::OutOfService);
-    service.safe_since = Some(at(-50));
+    let mut maintenance = in_phase(Phase::OutOfService);
+    maintenance.safe_since = Some(at(-50));
     for returns in 1..=3 {
-        let back = plan(&facts, &service);
+        let back = plan(&facts, &maintenance);
         let now = back.service.unwrap();
         assert_eq!(
             (now.phase, now.activation_returns, now.safe_since),
@@ -476,7 +476,7 @@ fn a_label_that_returns_is_withdrawn_counted_and_removed_only_while_the_others_c
             assert_eq!(stays.actions, [], "somebody may be saving the site");
             assert_eq!(stays.condition.unwrap().reason, Reason::ActivationContested);
         }
-        service = NodeLocalService { phase: Phase::OutOfService, ..now };
+        maintenance = NodeLocalService { phase: Phase::OutOfService, ..now };
     }
 }
 
@@ -484,9 +484,9 @@ fn a_label_that_returns_is_withdrawn_counted_and_removed_only_while_the_others_c
 fn another_member_that_goes_down_during_a_hold_is_reported_at_once_and_nothing_is_undone() {
     let mut facts = off();
     facts.rest = Err("fast/kn-1 is down".to_owned());
-    let mut service = in_phase(Phase::OutOfService);
-    service.safe_since = Some(at(-50));
-    let lost = plan(&facts, &service);
+    let mut maintenance = in_phase(Phase::OutOfService);
+    maintenance.safe_since = Some(at(-50));
+    let lost = plan(&facts, &maintenance);
     assert_eq!((reason(&lost), phase(&lost)), (Reason::QuorumLost, Phase::OutOfService));
     assert_eq!(lost.actions, []);
     assert!(lost.condition.unwrap().message.contains("fast/kn-1 is down"));
@@ -583,8 +583,8 @@ fn a_member_that_does_not_come_back_is_held_again_only_while_the_others_carry_th
     let again = plan(&facts, &in_phase(Phase::Restoring));
     assert_eq!((phase(&again), reason(&again)), (Phase::Deactivating, Reason::Deactivating));
     assert_eq!(again.actions, [], "written first");
-    let service = again.service.unwrap();
-    assert!(removes_only_the_label(&plan(&facts, &service).actions));
+    let maintenance = again.service.unwrap();
+    assert!(removes_only_the_label(&plan(&facts, &maintenance).actions));
     for inject in [
         (|f: &mut HoldFacts| f.rest = Err("fast/kn-1 is down".into())) as Break,
         |f: &mut HoldFacts| f.allowed = Err("V2".into()),
@@ -592,7 +592,7 @@ fn a_member_that_does_not_come_back_is_held_again_only_while_the_others_carry_th
     ] {
         let mut worse = facts.clone();
         inject(&mut worse);
-        for before in [&service, &in_phase(Phase::Restoring)] {
+        for before in [&maintenance, &in_phase(Phase::Restoring)] {
             let stays = plan(&worse, before);
             assert_eq!((phase(&stays), reason(&stays)), (Phase::Restoring, Reason::Restoring));
             assert_eq!(stays.actions, []);
@@ -603,7 +603,11 @@ fn a_member_that_does_not_come_back_is_held_again_only_while_the_others_carry_th
     facts.is_back = Ok(());
     (facts.is_up, facts.own_served) = (Some(true), true);
     assert_eq!(phase(&plan(&facts, &in_phase(Phase::Restoring))), Phase::Restoring);
-    assert_eq!(phase(&plan(&facts, &service)), Phase::Restoring, "it came back before its label was removed");
+    assert_eq!(
+        phase(&plan(&facts, &maintenance)),
+        Phase::Restoring,
+        "it came back before its label was removed"
+    );
 }
 
 /// It took writes that perhaps nobody else has whole: what the others lack of them nothing shows.
@@ -702,18 +706,18 @@ fn with_one_copy_of_a_write_a_member_is_stopped_and_its_disk_is_not_safe() {
         facts.one_copy = one_copy;
         facts
     };
-    let mut service = plan(&with(whole(), true), &begin(&pair(), at(-5))).service.unwrap();
-    assert_eq!(service.phase, Phase::Deactivating, "the machine may be serviced");
+    let mut maintenance = plan(&with(whole(), true), &begin(&pair(), at(-5))).service.unwrap();
+    assert_eq!(maintenance.phase, Phase::Deactivating, "the machine may be serviced");
     for (one_copy, expected) in
         [(true, Phase::Terminating), (true, Phase::OutOfService), (false, Phase::OutOfService)]
     {
-        let next = plan(&with(off(), one_copy), &service);
-        service = next.service.clone().unwrap();
-        assert_eq!(service.phase, expected);
+        let next = plan(&with(off(), one_copy), &maintenance);
+        maintenance = next.service.clone().unwrap();
+        assert_eq!(maintenance.phase, expected);
         if expected == Phase::OutOfService {
             let Condition { status, reason, message } = next.condition.unwrap();
             assert_eq!(
-                (status, reason, service.safe_since),
+                (status, reason, maintenance.safe_since),
                 (ConditionStatus::False, Reason::NotProven, None)
             );
             assert!(
@@ -728,8 +732,8 @@ fn with_one_copy_of_a_write_a_member_is_stopped_and_its_disk_is_not_safe() {
     let next = plan(&with(off(), true), &safe);
     assert_eq!((reason(&next), next.service.unwrap().safe_since), (Reason::NotProven, None));
     // It did not serve since, so it is held again without a proof, as any member that does not come back.
-    service.phase = Phase::Restoring;
-    assert_eq!(phase(&plan(&with(off(), false), &service)), Phase::Deactivating);
+    maintenance.phase = Phase::Restoring;
+    assert_eq!(phase(&plan(&with(off(), false), &maintenance)), Phase::Deactivating);
 }
 
 #[test]
@@ -788,30 +792,30 @@ fn a_faulty_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_
     let mut facts = faulty_member();
     let begun = plan(&facts, &begin(&pair(), at(-5)));
     assert_eq!((phase(&begun), begun.actions.len()), (Phase::Deactivating, 0), "{:?}", begun.condition);
-    let service = begun.service.unwrap();
-    assert_eq!((service.unverified, service.proven), (Some(true), None));
-    let removing = plan(&facts, &service);
+    let maintenance = begun.service.unwrap();
+    assert_eq!((maintenance.unverified, maintenance.proven), (Some(true), None));
+    let removing = plan(&facts, &maintenance);
     assert!(removes_only_the_label(&removing.actions));
     label(&mut facts).value = None;
     let ending = plan(&facts, &removing.service.unwrap());
     assert_eq!(phase(&ending), Phase::Terminating);
     (facts.pods, facts.is_up, facts.process_ended) = (Ok(Vec::new()), Some(false), true);
-    let mut service = ending.service.unwrap();
+    let mut maintenance = ending.service.unwrap();
     for now in [10, 20, 100_000] {
         facts.now = at(now);
-        let stopped = plan(&facts, &service);
+        let stopped = plan(&facts, &maintenance);
         assert_eq!((phase(&stopped), reason(&stopped)), (Phase::OutOfService, Reason::Stopped));
         let Condition { status, message: reported, .. } = stopped.condition.unwrap();
         assert_eq!(status, ConditionStatus::False, "people wait for True and then wipe");
         assert!(reported.contains("keep the old one"), "{reported}");
-        service = stopped.service.unwrap();
-        assert_eq!(service.safe_since, None);
+        maintenance = stopped.service.unwrap();
+        assert_eq!(maintenance.safe_since, None);
     }
     // The others were proven without it, after one of them had lost its disk before: this one may know of more.
     facts.rest_proof = Ok(false);
-    assert_eq!(reason(&plan(&facts, &service)), Reason::Stopped);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::Stopped);
     facts.rest_proof = Ok(true);
-    let safe = plan(&facts, &service);
+    let safe = plan(&facts, &maintenance);
     assert_eq!(
         (reason(&safe), safe.condition.as_ref().unwrap().status),
         (Reason::SafeToService, ConditionStatus::True)
@@ -879,14 +883,14 @@ fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_faulty() {
     let mut facts = faulty_member();
     (facts.pods, facts.is_up) = (Ok(Vec::new()), Some(false));
     label(&mut facts).value = None;
-    let mut service = in_phase(Phase::Terminating);
-    (service.unverified, service.proven) = (Some(true), None);
-    service.boot_id = Some("monday".to_owned());
+    let mut maintenance = in_phase(Phase::Terminating);
+    (maintenance.unverified, maintenance.proven) = (Some(true), None);
+    maintenance.boot_id = Some("monday".to_owned());
     facts.now = at(9000);
-    let doubt = plan(&facts, &service);
+    let doubt = plan(&facts, &maintenance);
     assert_eq!((phase(&doubt), reason(&doubt)), (Phase::Terminating, Reason::TerminationUnconfirmed));
     assert!(doubt.condition.unwrap().message.contains("Restart the machine"));
-    let service = doubt.service.unwrap();
+    let maintenance = doubt.service.unwrap();
     let signs: [Break; 3] = [
         |f| f.process_ended = true,
         |f| machine(f).boot_id = Some("tuesday".to_owned()),
@@ -895,11 +899,11 @@ fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_faulty() {
     for sign in signs {
         let mut seen = facts.clone();
         sign(&mut seen);
-        assert_eq!(reason(&plan(&seen, &service)), Reason::Stopped);
+        assert_eq!(reason(&plan(&seen, &maintenance)), Reason::Stopped);
     }
     // A missing boot ID does not count as a reboot.
     machine(&mut facts).boot_id = None;
-    assert_eq!(reason(&plan(&facts, &service)), Reason::TerminationUnconfirmed);
+    assert_eq!(reason(&plan(&facts, &maintenance)), Reason::TerminationUnconfirmed);
 }
 
 /// Its Pod went before anybody asked, by hand or with its machine.
@@ -922,15 +926,15 @@ mod world;
 fn clients_are_sent_elsewhere_before_the_member_is_stopped() {
     let mut facts = whole();
     facts.has_clients = true;
-    let mut service = in_phase(Phase::Deactivating);
-    service.phase_started_at = Some(at(-2));
-    let waits = plan(&facts, &service);
+    let mut maintenance = in_phase(Phase::Deactivating);
+    maintenance.phase_started_at = Some(at(-2));
+    let waits = plan(&facts, &maintenance);
     assert_eq!((reason(&waits), phase(&waits)), (Reason::Deactivating, Phase::Deactivating));
     assert_eq!(waits.actions, []);
     // Where the pools cannot get it done, a disk that has to be serviced does not wait for it.
-    service.phase_started_at = Some(at(-40));
-    assert!(removes_only_the_label(&plan(&facts, &service).actions));
+    maintenance.phase_started_at = Some(at(-40));
+    assert!(removes_only_the_label(&plan(&facts, &maintenance).actions));
     facts.has_clients = false;
-    service.phase_started_at = Some(at(-2));
-    assert!(removes_only_the_label(&plan(&facts, &service).actions));
+    maintenance.phase_started_at = Some(at(-2));
+    assert!(removes_only_the_label(&plan(&facts, &maintenance).actions));
 }

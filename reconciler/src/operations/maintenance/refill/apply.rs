@@ -32,9 +32,9 @@ pub(super) fn applying_condition(facts: &Facts<'_>, old: NodeId, new: NodeId) ->
     )
 }
 
-fn step_with(service: &NodeLocalService, reported: Condition) -> RefillStep {
+fn step_with(maintenance: &NodeLocalService, reported: Condition) -> RefillStep {
     RefillStep {
-        service: Some(service.clone()),
+        service: Some(maintenance.clone()),
         condition: Some(reported),
         wake_after: Some(Duration::from_secs(2)),
         ..RefillStep::default()
@@ -42,7 +42,11 @@ fn step_with(service: &NodeLocalService, reported: Condition) -> RefillStep {
 }
 
 /// R3: the layout is being applied, and what happened is read from the roles.
-pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &Replacement) -> RefillStep {
+pub(super) fn applying(
+    facts: &Facts<'_>,
+    maintenance: &NodeLocalService,
+    intent: &Replacement,
+) -> RefillStep {
     let old = intent.old_node_id;
     let (Some(new), Some(base)) = (intent.new_node_id, intent.base_layout_version) else {
         let why = format!(
@@ -50,7 +54,7 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
              operator takes no action: restore the status, or remove the record",
             facts.pair
         );
-        return step_with(service, Condition::no(Reason::Applying, why));
+        return step_with(maintenance, Condition::no(Reason::Applying, why));
     };
     let core = match &facts.garage.core {
         Ok(core) => core,
@@ -59,14 +63,14 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
                 "the identity of {} is being replaced, but the Garage Admin API does not answer ({})",
                 facts.pair, why.what
             );
-            return step_with(service, Condition::no(Reason::Applying, why));
+            return step_with(maintenance, Condition::no(Reason::Applying, why));
         }
     };
     let roles = &core.layout.roles;
     match (roles.contains_key(&old), roles.contains_key(&new)) {
-        (false, true) => applied(facts, service, core),
+        (false, true) => applied(facts, maintenance, core),
         (true, true) => step_with(
-            service,
+            maintenance,
             Condition::no(
                 Reason::BothIdentitiesInLayout,
                 format!(
@@ -80,7 +84,7 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             ),
         ),
         (false, false) => step_with(
-            service,
+            maintenance,
             Condition::no(
                 Reason::WaitingForLayoutRoles,
                 format!(
@@ -94,12 +98,12 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
                 ),
             ),
         ),
-        (true, false) => not_applied(facts, service, intent, core, base),
+        (true, false) => not_applied(facts, maintenance, intent, core, base),
     }
 }
 
 /// The roles are as planned, whoever applied them. A second node must confirm the new version.
-fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> RefillStep {
+fn applied(facts: &Facts<'_>, maintenance: &NodeLocalService, core: &Core) -> RefillStep {
     let version = core.layout.version;
     if !seen_by_another(core, version) {
         let why = format!(
@@ -107,9 +111,9 @@ fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> Refill
              confirmed it yet",
             facts.pair
         );
-        return step_with(service, Condition::no(Reason::Applying, why));
+        return step_with(maintenance, Condition::no(Reason::Applying, why));
     }
-    let mut next = service.clone();
+    let mut next = maintenance.clone();
     next.phase = Phase::Settling;
     next.phase_started_at = Some(facts.now);
     if let Some(replacement) = &mut next.replacement {
@@ -144,7 +148,7 @@ fn nothing_was_begun(facts: &Facts<'_>, core: &Core, old: NodeId) -> bool {
 
 fn not_applied(
     facts: &Facts<'_>,
-    service: &NodeLocalService,
+    maintenance: &NodeLocalService,
     intent: &Replacement,
     core: &Core,
     base: LayoutVersion,
@@ -155,13 +159,13 @@ fn not_applied(
             let why = format!("the identity of {} is not replaced yet: {why}", facts.pair);
             if nothing_was_begun(facts, core, intent.old_node_id) {
                 // The next attempt writes an intent of its own.
-                let mut next = service.clone();
+                let mut next = maintenance.clone();
                 next.phase = Phase::Waiting;
                 next.phase_started_at = Some(facts.now);
                 next.replacement = None;
                 return step_with(&next, Condition::no(reason, why));
             }
-            return step_with(service, Condition::no(reason, why));
+            return step_with(maintenance, Condition::no(reason, why));
         }
     };
     let reported = applying_condition(facts, intent.old_node_id, ready.new);
@@ -171,17 +175,17 @@ fn not_applied(
              {base}",
             ready.base
         );
-        return step_with(service, Condition::no(Reason::WaitingForLayout, why));
+        return step_with(maintenance, Condition::no(Reason::WaitingForLayout, why));
     }
     if ready.base > base {
         // Another client applied a version. It becomes the base of the plan, which is recorded before any action.
-        let mut next = service.clone();
+        let mut next = maintenance.clone();
         if let Some(replacement) = &mut next.replacement {
             replacement.base_layout_version = Some(ready.base);
         }
         return step_with(&next, reported);
     }
-    let mut step = step_with(service, reported);
+    let mut step = step_with(maintenance, reported);
     // Every attempt goes to the same node, because an unanswered call may still run there. One node creates a version only once,
     // while two that have not synchronized would create it twice.
     let at = evaluate::storage_nodes(core).find(|id| *id != intent.old_node_id);
@@ -198,11 +202,11 @@ fn not_applied(
 /// The old disk is back and has its role, so the same steps undo the replacement.
 pub(super) fn revert(
     facts: &Facts<'_>,
-    service: &NodeLocalService,
+    maintenance: &NodeLocalService,
     core: &Core,
     intent: &Replacement,
 ) -> Option<RefillStep> {
-    let mut next = service.clone();
+    let mut next = maintenance.clone();
     next.replacement = Some(preconditions::reverted(facts, core, intent)?);
     next.phase = Phase::Settling;
     next.phase_started_at = Some(facts.now);
@@ -215,7 +219,11 @@ pub(super) fn revert(
 }
 
 /// R4: until the layout settles, one more failed node stops the whole site, so it is settled at once.
-pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &Replacement) -> RefillStep {
+pub(super) fn settling(
+    facts: &Facts<'_>,
+    maintenance: &NodeLocalService,
+    intent: &Replacement,
+) -> RefillStep {
     let old = intent.old_node_id;
     let core = match &facts.garage.core {
         Ok(core) => core,
@@ -225,17 +233,17 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
                  Garage Admin API does not answer ({})",
                 facts.pair, why.what
             );
-            return step_with(service, Condition::no(Reason::Settling, why));
+            return step_with(maintenance, Condition::no(Reason::Settling, why));
         }
     };
     if core.layout.roles.contains_key(&old) {
-        let reverted = revert(facts, service, core, intent);
-        return reverted.unwrap_or_else(|| step_with(service, reappeared(&facts.pair, old)));
+        let reverted = revert(facts, maintenance, core, intent);
+        return reverted.unwrap_or_else(|| step_with(maintenance, reappeared(&facts.pair, old)));
     }
     if intent.new_node_id.is_none_or(|new| !core.layout.roles.contains_key(&new)) {
         if let Some(passed_on) = preconditions::applied_already(facts, old) {
             // The new disk was lost too, and an administrator gave its role to the next one.
-            let mut next = service.clone();
+            let mut next = maintenance.clone();
             next.replacement = Some(passed_on);
             let why =
                 format!("the role of {} moved to its latest identity; the layout is settling", facts.pair);
@@ -243,7 +251,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         }
         if facts.successor.is_some() && unsettled(core).is_none() {
             // The successor is gone as well, and an administrator gave the role to a third machine.
-            let mut next = service.clone();
+            let mut next = maintenance.clone();
             next.phase = Phase::RepairingPins;
             next.phase_started_at = Some(facts.now);
             next.replacement = Some(Replacement { layout_version: None, ..intent.clone() });
@@ -259,10 +267,10 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
              the role again, with the zone, capacity and tags of the old one",
             facts.pair
         );
-        return step_with(service, Condition::no(Reason::WaitingForLayoutRoles, why));
+        return step_with(maintenance, Condition::no(Reason::WaitingForLayoutRoles, why));
     }
     let Some(why) = unsettled(core) else {
-        let mut next = service.clone();
+        let mut next = maintenance.clone();
         next.phase = Phase::RepairingPins;
         next.phase_started_at = Some(facts.now);
         let why =
@@ -278,7 +286,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
                 "do not touch another node: the replacement of {} is settling ({missed})",
                 facts.pair
             );
-            return step_with(service, Condition::no(Reason::Settling, why));
+            return step_with(maintenance, Condition::no(Reason::Settling, why));
         }
         Some(Blocked::Down(who)) => {
             let why = format!(
@@ -286,10 +294,10 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
                  cannot settle yet: {who}. Every node in the layout except the replaced one must be up",
                 facts.pair
             );
-            return step_with(service, Condition::no(Reason::SettlingBlocked, why));
+            return step_with(maintenance, Condition::no(Reason::SettlingBlocked, why));
         }
     }
-    let mut next = service.clone();
+    let mut next = maintenance.clone();
     let reported = Condition::no(
         Reason::Settling,
         format!("do not touch another node: the replacement of {} is settling ({why})", facts.pair),
@@ -300,7 +308,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
              not skip the dead identity while {operation}",
             facts.pair
         );
-        return step_with(service, Condition::no(Reason::SettlingBlocked, why));
+        return step_with(maintenance, Condition::no(Reason::SettlingBlocked, why));
     }
     let asked = intent.skipped_at.is_some_and(|at| (0..SKIP_AGAIN).contains(&facts.now.seconds_since(at)));
     if asked || !holds_back(core, old) || core.answering.is_none() {

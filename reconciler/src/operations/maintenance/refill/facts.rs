@@ -86,14 +86,14 @@ fn successor(
     previous: Option<&NodeLocalService>,
     facts: &Facts<'_>,
 ) -> Option<Result<Successor, Waits>> {
-    let under_way = previous.filter(|service| service.moves_identity());
+    let under_way = previous.filter(|maintenance| maintenance.moves_identity());
     let found = match under_way {
-        Some(service) => Ok(service.successor()?),
+        Some(maintenance) => Ok(maintenance.successor()?),
         None if !state.manages || !succession.is_due(state) => return None,
         None => {
             let core = facts.garage.core.as_ref().ok()?;
-            let waits = |service: &&NodeLocalService| {
-                service.phase == ServicePhase::Waiting && service.pair().as_ref() == Some(&facts.pair)
+            let waits = |maintenance: &&NodeLocalService| {
+                maintenance.phase == ServicePhase::Waiting && maintenance.pair().as_ref() == Some(&facts.pair)
             };
             let noted = previous.filter(waits);
             let noted = noted.and_then(NodeLocalService::successor);
@@ -136,8 +136,8 @@ fn of_member(
             .map(|process| process.admin);
     }
     let recorded = previous
-        .filter(|service| service.moves_identity())
-        .and_then(|service| service.replacement.as_ref()?.new_node_id);
+        .filter(|maintenance| maintenance.moves_identity())
+        .and_then(|maintenance| maintenance.replacement.as_ref()?.new_node_id);
     let new = recorded.or(facts.process.as_ref().ok().map(|process| process.id));
     facts.used_by = new.and_then(|new| used_by(input, member, new));
     facts.pins = match new {

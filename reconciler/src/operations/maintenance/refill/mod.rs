@@ -122,15 +122,15 @@ impl Facts<'_> {
 
 /// Plans one reconcile of a replacement.
 pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
-    let ours = previous.filter(|service| !service.is_hold());
-    let under_way = ours.and_then(|service| Some((service, service.replacement.as_ref()?)));
+    let ours = previous.filter(|maintenance| !maintenance.is_hold());
+    let under_way = ours.and_then(|maintenance| Some((maintenance, maintenance.replacement.as_ref()?)));
     match under_way {
-        Some((service, replacement)) => match service.phase {
-            Phase::Applying => apply::applying(facts, service, replacement),
-            Phase::Settling => apply::settling(facts, service, replacement),
-            Phase::RepairingPins => pins::repair(facts, service, replacement),
-            Phase::Completed if is_answered(facts.request, service) => {
-                let mut step = RefillStep { service: Some(service.clone()), ..RefillStep::default() };
+        Some((maintenance, replacement)) => match maintenance.phase {
+            Phase::Applying => apply::applying(facts, maintenance, replacement),
+            Phase::Settling => apply::settling(facts, maintenance, replacement),
+            Phase::RepairingPins => pins::repair(facts, maintenance, replacement),
+            Phase::Completed if is_answered(facts.request, maintenance) => {
+                let mut step = RefillStep { service: Some(maintenance.clone()), ..RefillStep::default() };
                 step.condition = Some(completed(&facts.pair, replacement, facts.garage));
                 step
             }
@@ -141,10 +141,11 @@ pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillSte
 }
 
 /// R5: whether the recorded replacement is complete, and no other one is requested.
-pub fn is_answered(request: Option<&ReplaceRequest>, service: &NodeLocalService) -> bool {
-    let old = service.replacement.as_ref().map(|replacement| replacement.old_node_id);
-    service.phase == Phase::Completed
-        && request.is_none_or(|request| is_about(service, &request.pair) && Some(request.old_node_id) == old)
+pub fn is_answered(request: Option<&ReplaceRequest>, maintenance: &NodeLocalService) -> bool {
+    let old = maintenance.replacement.as_ref().map(|replacement| replacement.old_node_id);
+    maintenance.phase == Phase::Completed
+        && request
+            .is_none_or(|request| is_about(maintenance, &request.pair) && Some(request.old_node_id) == old)
 }
 
 /// The condition of a completed replacement (R6), which also reports if another client has undone it.
@@ -181,18 +182,18 @@ fn reappeared(member: &MemberName, old: NodeId) -> Condition {
 fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
     let Some(request) = facts.request else { return RefillStep::default() };
     let old = request.old_node_id;
-    let previous = previous.filter(|service| is_about(service, &facts.pair));
-    let service = previous
-        .filter(|service| !service.is_hold() && service.phase == Phase::Waiting)
+    let previous = previous.filter(|maintenance| is_about(maintenance, &facts.pair));
+    let maintenance = previous
+        .filter(|maintenance| !maintenance.is_hold() && maintenance.phase == Phase::Waiting)
         .cloned()
         .unwrap_or_else(|| NodeLocalService {
             // The preceding hold may be requested again, to install the right disk.
-            proven: previous.and_then(|service| service.proven),
+            proven: previous.and_then(|maintenance| maintenance.proven),
             ..begin(&facts.pair, facts.now)
         });
     // The next reconcile reads this member live.
     let successor_node = facts.taken_over_by().map(|successor| successor.pair.to_record().2);
-    let service = NodeLocalService { successor_node, ..service };
+    let maintenance = NodeLocalService { successor_node, ..maintenance };
     let mut step = RefillStep { wake_after: Some(ACTIVE), ..RefillStep::default() };
     if let Some(done) = preconditions::applied_already(facts, old) {
         step.condition = Some(Condition::no(
@@ -202,7 +203,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 facts.pair
             ),
         ));
-        step.service = Some(intent(facts, service, Phase::Settling, done));
+        step.service = Some(intent(facts, maintenance, Phase::Settling, done));
         return step;
     }
     if let Some(moved) = preconditions::records_only(facts, old) {
@@ -214,7 +215,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 facts.pair
             ),
         ));
-        step.service = Some(intent(facts, service, Phase::RepairingPins, moved));
+        step.service = Some(intent(facts, maintenance, Phase::RepairingPins, moved));
         return step;
     }
     match preconditions::check(facts, old, None) {
@@ -223,7 +224,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 step.actions.extend(introduce(facts));
             }
             let is_recent = |since| (0..INTRODUCED_WITHIN).contains(&facts.now.seconds_since(since));
-            if reason == Reason::WaitingForPeers && service.phase_started_at.is_some_and(is_recent) {
+            if reason == Reason::WaitingForPeers && maintenance.phase_started_at.is_some_and(is_recent) {
                 step.wake_after = Some(AT_ONCE);
             }
             let message = if reason == Reason::Refused {
@@ -232,13 +233,13 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 format!("the identity of {} is not replaced yet: {why}", facts.pair)
             };
             step.condition = Some(Condition::no(reason, message));
-            step.service = Some(service);
+            step.service = Some(maintenance);
         }
         Ok(ready) => match (&facts.dry_run, &facts.pins) {
             (_, Err(why)) => {
                 let message = format!("the identity of {} is not replaced yet: {why}", facts.pair);
                 step.condition = Some(Condition::no(Reason::WaitingForNewProcess, message));
-                step.service = Some(service);
+                step.service = Some(maintenance);
             }
             (None, Ok(pins)) => {
                 step.checks = pins.all().chain(&facts.left).map(|write| write.action(true)).collect();
@@ -252,7 +253,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                         facts.pair
                     ),
                 ));
-                step.service = Some(service);
+                step.service = Some(maintenance);
             }
             (Some(Ok(())), Ok(_)) => {
                 let planned = Replacement {
@@ -260,7 +261,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                     ..preconditions::swapped(old, ready.new, None)
                 };
                 step.condition = Some(apply::applying_condition(facts, old, ready.new));
-                step.service = Some(intent(facts, service, Phase::Applying, planned));
+                step.service = Some(intent(facts, maintenance, Phase::Applying, planned));
                 step.wake_after = Some(AT_ONCE);
             }
         },
@@ -271,7 +272,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
 /// The record that is written before any action. From then on, the replacement continues automatically.
 fn intent(
     facts: &Facts<'_>,
-    service: NodeLocalService,
+    maintenance: NodeLocalService,
     phase: Phase,
     replacement: Replacement,
 ) -> NodeLocalService {
@@ -281,12 +282,12 @@ fn intent(
         phase,
         phase_started_at: Some(facts.now),
         replacement: Some(replacement),
-        ..service
+        ..maintenance
     }
 }
 
-fn is_about(service: &NodeLocalService, member: &MemberName) -> bool {
-    service.pair().as_ref() == Some(member)
+fn is_about(maintenance: &NodeLocalService, member: &MemberName) -> bool {
+    maintenance.pair().as_ref() == Some(member)
 }
 
 fn begin(member: &MemberName, now: Time) -> NodeLocalService {

@@ -30,9 +30,9 @@ impl Pins {
 }
 
 /// One write in each reconcile, after a dry run. If another webhook refuses it, that is reported.
-pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Replacement) -> RefillStep {
+pub(super) fn repair(facts: &Facts<'_>, maintenance: &NodeLocalService, intent: &Replacement) -> RefillStep {
     let mut step = RefillStep {
-        service: Some(service.clone()),
+        service: Some(maintenance.clone()),
         wake_after: Some(Duration::from_secs(2)),
         ..RefillStep::default()
     };
@@ -48,7 +48,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
     let has_role = |core: &Core, id: NodeId| core.layout.roles.contains_key(&id);
     match &facts.garage.core {
         Ok(core) if has_role(core, intent.old_node_id) => {
-            if let Some(reverted) = super::apply::revert(facts, service, core, intent) {
+            if let Some(reverted) = super::apply::revert(facts, maintenance, core, intent) {
                 return reverted;
             }
             step.condition = Some(super::reappeared(&facts.pair, intent.old_node_id));
@@ -80,7 +80,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         }
     };
     let Some(write) = due else {
-        let mut next = service.clone();
+        let mut next = maintenance.clone();
         next.phase = Phase::Completed;
         next.phase_started_at = Some(facts.now);
         next.garage_node_id = Some(new);

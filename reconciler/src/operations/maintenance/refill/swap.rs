@@ -87,17 +87,17 @@ impl Swap<'_> {
         let mut replacement = intent.replacement.clone();
         // An adopted swap has no base, and never applies a version.
         let is_applying = !intent.applied && replacement.base_layout_version.is_some();
-        let service = NodeLocalService {
+        let maintenance = NodeLocalService {
             phase: if is_applying { Phase::Applying } else { Phase::Settling },
             replacement: Some(replacement.clone()),
             ..begin(&facts.pair, self.now)
         };
         let step = if is_applying {
-            apply::applying(&facts, &service, &replacement)
+            apply::applying(&facts, &maintenance, &replacement)
         } else {
-            apply::settling(&facts, &service, &replacement)
+            apply::settling(&facts, &maintenance, &replacement)
         };
-        let next = step.service.unwrap_or(service);
+        let next = step.service.unwrap_or(maintenance);
         replacement = next.replacement.unwrap_or(replacement);
         let (stage, applied) = match next.phase {
             Phase::Waiting => (Stage::NotBegun, false),

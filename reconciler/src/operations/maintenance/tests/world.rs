@@ -205,7 +205,7 @@ impl World {
     }
 
     pub fn phase(&self) -> Option<Phase> {
-        self.service().map(|service| service.phase)
+        self.service().map(|maintenance| maintenance.phase)
     }
 
     /// Reason and message of a condition.
@@ -477,7 +477,7 @@ impl World {
     fn check_removal(&self, action: &Action, raw: &Value) {
         let Action::Patch { target, patch, .. } = action else { return };
         let text = serde_json::to_string(patch).unwrap();
-        let has_successor = self.service().is_some_and(|service| service.successor_node.is_some());
+        let has_successor = self.service().is_some_and(|maintenance| maintenance.successor_node.is_some());
         let stopped = match target.kind {
             Kind::Node if text.contains("\"remove\"") && !has_successor => target.name.clone(),
             Kind::StatefulSet => {
@@ -489,7 +489,7 @@ impl World {
         assert_eq!(raw["metadata"]["annotations"][OUT_OF_SERVICE], asked, "nobody asked for it");
         let mut others = self.kube.disks.iter().filter(|(node, _)| **node != stopped);
         assert!(others.all(|(_, disk)| self.garage.up.contains(&disk.id)), "another member is down");
-        let again = self.service().is_some_and(|service| service.activation_returns.is_some());
+        let again = self.service().is_some_and(|maintenance| maintenance.activation_returns.is_some());
         let acknowledged = raw["metadata"]["annotations"][ACKNOWLEDGE_UNVERIFIED] == old().to_string();
         assert!(again || acknowledged || self.proven.is_some(), "the label goes without a proof");
     }
@@ -502,7 +502,7 @@ impl World {
         for (number, made) in &self.garage.made {
             assert_eq!(made.len(), 1, "version {number} was applied more than once");
         }
-        let replaced = self.service().and_then(|service| Some(service.replacement?.old_node_id));
+        let replaced = self.service().and_then(|maintenance| Some(maintenance.replacement?.old_node_id));
         let meant = |skipped: &NodeId| *skipped == old() || Some(*skipped) == replaced;
         assert!(self.garage.skipped.iter().all(meant), "another node was skipped");
     }

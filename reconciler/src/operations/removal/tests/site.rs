@@ -23,7 +23,7 @@ fn four() -> World {
 
 /// One reconciliation of the removal under a proof that is True. Its record is stored and its actions are performed.
 fn reconcile(world: &mut World) -> Outcome {
-    let context = Context { service: None, timings: &Timings::default() };
+    let context = Context { maintenance: None, timings: &Timings::default() };
     let outcome = with_input(world, |input| plan(input, &context, at(0)));
     world.edit(Kind::GarageCluster, NAME, |cluster| {
         cluster["status"]["memberRemoval"] = json!(outcome.record);

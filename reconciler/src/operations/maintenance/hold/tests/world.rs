@@ -98,11 +98,11 @@ impl World {
     /// One reconcile. Returns whether the condition was True.
     pub(super) fn reconcile(&mut self) -> bool {
         self.crashed = false;
-        let over = |service: &NodeLocalService| service.phase == Phase::InService;
+        let over = |maintenance: &NodeLocalService| maintenance.phase == Phase::InService;
         let previous = match (&self.stored, self.request) {
-            (Some(service), Annotation::Matches) if over(service) => begin(&pair(), at(self.now)),
-            (Some(service), _) if over(service) => return false,
-            (Some(service), _) => service.clone(),
+            (Some(maintenance), Annotation::Matches) if over(maintenance) => begin(&pair(), at(self.now)),
+            (Some(maintenance), _) if over(maintenance) => return false,
+            (Some(maintenance), _) => maintenance.clone(),
             (None, Annotation::Matches) => begin(&pair(), at(self.now)),
             (None, _) => return false,
         };
@@ -136,8 +136,8 @@ impl World {
 
     /// What the pools do for a member that is not held.
     pub(super) fn activate(&mut self) {
-        let held = self.stored.as_ref().is_some_and(|service| {
-            matches!(service.phase, Phase::Deactivating | Phase::Terminating | Phase::OutOfService)
+        let held = self.stored.as_ref().is_some_and(|maintenance| {
+            matches!(maintenance.phase, Phase::Deactivating | Phase::Terminating | Phase::OutOfService)
         });
         if !held && !self.label && !self.crashed {
             self.write("activation", |world| world.label = true);
@@ -145,7 +145,7 @@ impl World {
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.stored.as_ref().is_none_or(|service| service.phase == Phase::InService)
+        self.stored.as_ref().is_none_or(|maintenance| maintenance.phase == Phase::InService)
     }
 }
 

@@ -219,8 +219,8 @@ fn an_intent_whose_preconditions_went_is_dropped_only_while_certainly_nothing_wa
     worse.down(NEW);
     let dropped = worse.decide(&worse.view(), &request);
     assert_eq!((reason(&dropped), dropped.actions.len()), (Reason::WaitingForNewProcess, 0));
-    let service = dropped.service.unwrap();
-    assert_eq!((service.phase, service.replacement), (Phase::Waiting, None));
+    let maintenance = dropped.service.unwrap();
+    assert_eq!((maintenance.phase, maintenance.replacement), (Phase::Waiting, None));
     // A node that is silent may have applied it before it told anybody.
     let mut silent = world.clone();
     silent.down(B);
@@ -289,11 +289,11 @@ fn an_old_disk_that_comes_back_gets_its_member_back() {
         facts.process = Ok(process);
         let back = step(&facts, world.stored.as_ref());
         assert_eq!((reason(&back), back.actions.len()), (Reason::Settling, 0), "{phase:?}");
-        let service = back.service.unwrap();
-        let replacement = service.replacement.as_ref().unwrap();
+        let maintenance = back.service.unwrap();
+        let replacement = maintenance.replacement.as_ref().unwrap();
         assert_eq!((replacement.old_node_id, replacement.new_node_id), (id(NEW), Some(id(OLD))));
         // Its pins follow, and the same request asks for nothing that could be done.
-        let completed = NodeLocalService { phase: Phase::Completed, ..service };
+        let completed = NodeLocalService { phase: Phase::Completed, ..maintenance };
         let asked = step(&facts, Some(&completed));
         assert_eq!((reason(&asked), asked.actions.len()), (Reason::WaitingForOldIdentity, 0));
     }

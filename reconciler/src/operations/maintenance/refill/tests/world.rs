@@ -102,7 +102,8 @@ impl World {
     pub fn view(&self) -> GarageView {
         let mut order = [A, B, NEW, 0x33].map(id);
         order.sort_by_key(|one| *one != id(self.first));
-        let recorded = self.stored.as_ref().and_then(|service| service.replacement.as_ref()?.layout_version);
+        let recorded =
+            self.stored.as_ref().and_then(|maintenance| maintenance.replacement.as_ref()?.layout_version);
         self.garage.view(&order, recorded)
     }
 
@@ -251,7 +252,7 @@ impl World {
     }
 
     pub fn phase(&self) -> Option<Phase> {
-        self.stored.as_ref().map(|service| service.phase)
+        self.stored.as_ref().map(|maintenance| maintenance.phase)
     }
 
     /// Reconciles without further faults until the phase is reached.

@@ -50,7 +50,7 @@ impl Member {
             ))
         })?;
         let has_pod = api.get::<Pod>(&format!("{name}-0")).await?.is_some();
-        let last_node = site.cluster.service().map(|service| service.kubernetes_node.as_str());
+        let last_node = site.cluster.service().map(|maintenance| maintenance.kubernetes_node.as_str());
         let node_exists = match last_node.filter(|node| !node.is_empty()) {
             Some(node) => api.node(node).await?.is_some(),
             None => false,

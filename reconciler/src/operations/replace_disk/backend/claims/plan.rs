@@ -74,33 +74,35 @@ impl Stopped<'_> {
     pub fn has_ended(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Error> {
         let (cluster, arguments) = (&self.site.cluster, self.site.arguments());
         let refuse = |what: String| Err(Error::refused(what));
-        let service = cluster
+        let maintenance = cluster
             .service()
-            .filter(|service| service.pair().as_ref() == Some(member) && is_hold_requested(cluster));
-        let Some(service) = service else {
+            .filter(|maintenance| maintenance.pair().as_ref() == Some(member) && is_hold_requested(cluster));
+        let Some(maintenance) = maintenance else {
             return refuse(format!(
                 "{member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{arguments} {member}` (with \
                  --unverified if the member is broken), then `kubectl holdfast wait{arguments} --for hold`"
             ));
         };
         // No kubelet will report the end of the process: its Node is gone, or its Pod was gone before the hold.
-        let stays_unconfirmed = service.is_off()
+        let stays_unconfirmed = maintenance.is_off()
             && self.site.has_hold_reason(OutOfServiceReason::TerminationUnconfirmed)
-            && (!self.node_exists || service.unverified == Some(true));
+            && (!self.node_exists || maintenance.unverified == Some(true));
         let scaled_down = self.workload.spec.as_ref().and_then(|spec| spec.replicas) == Some(0);
-        if !(service.phase == ServicePhase::OutOfService || stays_unconfirmed) || !scaled_down || self.has_pod
+        if !(maintenance.phase == ServicePhase::OutOfService || stays_unconfirmed)
+            || !scaled_down
+            || self.has_pod
         {
             return refuse(format!(
                 "Garage may still be running on {member}. Run `kubectl holdfast wait{arguments} --for hold`, and follow its message"
             ));
         }
-        if service.phase != ServicePhase::OutOfService && keeps_some {
+        if maintenance.phase != ServicePhase::OutOfService && keeps_some {
             return refuse(format!(
                 "nothing confirmed that Garage has exited on {member}, so none of its volumes can be used \
                  again; run `kubectl holdfast replace-claims{arguments} {member} --new all`"
             ));
         }
-        Ok(service.phase_started_at)
+        Ok(maintenance.phase_started_at)
     }
 }
 

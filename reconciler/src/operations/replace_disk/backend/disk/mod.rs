@@ -113,8 +113,10 @@ fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLo
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
 pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
-    let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(member));
-    if service.is_some_and(|service: &NodeLocalService| service.phase == ServicePhase::OutOfService)
+    let maintenance =
+        site.cluster.service().filter(|maintenance| maintenance.pair().as_ref() == Some(member));
+    if maintenance
+        .is_some_and(|maintenance: &NodeLocalService| maintenance.phase == ServicePhase::OutOfService)
         && is_hold_requested(&site.cluster)
     {
         return Ok(());
