@@ -33,7 +33,7 @@ jobs:
           - sizes
           - proofs
           - waits
-          - rebuilds
+          - restores
           - rolling
           - factor
           - kubelets

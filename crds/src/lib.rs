@@ -1,6 +1,7 @@
 //! The one typed model of `garage.rajsingh.info`: types, names, validation rules, conversion.
 //!
-//! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once.
+//! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once. The folders `operations`, `reports`,
+//! `resources`, `storage` and `text` only group modules, which are re-exported here.
 
 pub mod buckets;
 mod compat;

@@ -13,22 +13,27 @@
 //!          Garage, through one trusted endpoint                   garage       the Admin API client
 //!          all of it, as data                                     observe      and the facts derived from it
 //!            |
-//! decide   what the site's members need                           operate      calls the next two in order
+//! decide   what the site's members need                           site_plan    calls the next two in order
 //!            what every site has                                  site         Secrets, configuration, layout, refill speed
 //!            how a member runs                                    backend      node-local pools, claims
 //!          which disk shows signs of failing                      health       corrupt blocks, scrubs, workers
 //!          which member reads its blocks next                     content      `ContentVerified`
 //!          what is proven, and which repair comes next            proof        `FullyReplicated`
+//!          which step changes the RPC secret                      rpc_secret   `RpcSecretChanged`
 //!          which step raises the replication factor               factor       `ReplicationFactorRaised`
 //!          whose disk may be touched                              maintenance  one operation at a time
+//!          how a member leaves the site                           removal      `MemberRemoved`
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
 //!          which member is rebuilt next                           rebuild      `MembersRebuilt`
+//!          which step of a disk replacement comes next            replace_disk `DiskReplaced`
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
 //!            |
 //! act      maintenance, rollout, members, then one repair         act          actions are data, performed in one place
 //! ```
+//!
+//! The folders `operations`, `read` and `utilities` only group modules, which are re-exported here.
 //!
 //! The admission webhook has already validated the request annotations, which `crds/src/operations/requests/table.rs` lists.
 //! [`maintenance::hold`] handles `node-local-out-of-service`, and [`maintenance::refill`] handles `node-local-replace-identity`.

@@ -368,7 +368,7 @@ fn buckets_are_managed_with_the_pools_unless_their_own_value_says_otherwise() {
         let documents = rendered.unwrap();
         for kind in ["CustomResourceDefinition", "ClusterRole", "ValidatingWebhookConfiguration"] {
             assert_eq!(
-                json!(of_kind(&documents, kind)).to_string().contains("garagekeys"),
+                json!(of_kind(&documents, kind)).to_string().contains("garagebuckets"),
                 is_managed,
                 "{set:?}: {kind}"
             );

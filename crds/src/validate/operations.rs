@@ -1,4 +1,4 @@
-//! Asks the table of operations (O2) about a request that an update sets.
+//! Asks the table of operations (Q2) about a request that an update sets.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

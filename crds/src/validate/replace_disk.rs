@@ -40,7 +40,12 @@ pub(super) fn validate(
             format!("this request (token {token}) is spent, so nothing is replaced; use another token to request a replacement")
         });
         let withdrawn = open.filter(|record| record.is_withdrawn(&cluster)).map(|record| {
-            if record.step < Step::Release {
+            if record.is_being_swapped() {
+                format!(
+                    "{} stays out of service for its swap until you run `kubectl holdfast cancel`",
+                    record.member
+                )
+            } else if record.step < Step::Release {
                 format!("this cancels the replacement of a disk of {}", record.member)
             } else {
                 format!("{} was released on its new disks, so its replacement continues", record.member)

@@ -100,8 +100,8 @@ impl Cluster {
         };
         let params = ListParams::default();
         let (found, nodes) = futures::try_join!(
-            self.call("garageclusters", "", async { clusters.list(&params).await }),
-            self.call("garagenodes", "", async { nodes.list(&params).await })
+            Box::pin(self.call("garageclusters", "", async { clusters.list(&params).await })),
+            Box::pin(self.call("garagenodes", "", async { nodes.list(&params).await }))
         )?;
         if found.items.is_empty() {
             let place =
@@ -131,8 +131,8 @@ impl Cluster {
         let (clusters, nodes): (Api<GarageCluster>, Api<GarageNode>) = (self.api(), self.api());
         let params = ListParams::default();
         let (cluster, nodes) = futures::try_join!(
-            self.call("garageclusters", name, async { clusters.get(name).await }),
-            self.call("garagenodes", "", async { nodes.list(&params).await })
+            Box::pin(self.call("garageclusters", name, async { clusters.get(name).await })),
+            Box::pin(self.call("garagenodes", "", async { nodes.list(&params).await }))
         )?;
         Ok(Site::new(cluster, nodes.items))
     }

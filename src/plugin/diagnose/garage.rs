@@ -50,7 +50,7 @@ pub(super) async fn choose(
     member: Option<&str>,
 ) -> Result<(Site, Chosen), Failure> {
     let name = crate::operands::site(api, site).await?;
-    let (site, pods) = futures::try_join!(Box::pin(api.site(&name)), api.site_pods(&name))?;
+    let (site, pods) = futures::try_join!(Box::pin(api.site(&name)), Box::pin(api.site_pods(&name)))?;
     let chosen = members::choose(&site, &pods, member)?;
     match chosen.fault {
         Some(fault) => eprintln!("warning: {} {fault}", chosen.member),

@@ -604,10 +604,10 @@ fn the_way_back_waits_for_every_operation() {
                 json!({"from": 1, "to": 3, "phase": "Syncing", "phaseStartedAt": at, "progressAt": at});
         }),
         ("replace-disk", |it| {
-            it["metadata"]["annotations"]["garage.rajsingh.info/replace-disk"] = json!("{}")
+            it["metadata"]["annotations"]["garage.rajsingh.info/replace-disk"] = json!("{}");
         }),
         ("RPC secret", |it| {
-            it["metadata"]["annotations"]["garage.rajsingh.info/change-rpc-secret"] = json!("one")
+            it["metadata"]["annotations"]["garage.rajsingh.info/change-rpc-secret"] = json!("one");
         }),
         ("hold", |it| {
             it["metadata"]["annotations"]["garage.rajsingh.info/node-local-out-of-service"] =

@@ -44,10 +44,10 @@ pub fn suite() -> Suite {
         bed::Options::default(),
         vec![
             test!(Ci, existing_manifests_become_ready_and_their_secrets_work_with_s3),
-            test!(Ci, the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes),
             test!(Ci, a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised),
             test!(Ci, a_settled_object_causes_no_write_and_foreign_labels_stay),
             test!(Ci, drift_is_repaired_and_reported_and_removed_settings_are_cleared),
+            test!(Ci, the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes),
             test!(Ci, no_namespace_reaches_the_buckets_keys_or_secrets_of_another),
             test!(Ci, a_handle_manages_buckets_and_keys_over_http_and_https),
             test!(Ci, inherited_objects_change_nothing_until_their_differences_are_accepted),

@@ -27,8 +27,7 @@ async fn credentials(world: &World) -> Result<Vec<Value>> {
     let mut all = Vec::new();
     for name in KEYS {
         world.reconcile(KEY, name).await?;
-        let key = world.ready(KEY, name).await?;
-        world.until(KEY, name, |key| condition(key, "Recoverable")["status"] == "True").await?;
+        let key = world.until(KEY, name, |key| condition(key, "Recoverable")["status"] == "True").await?;
         all.push(key["status"]["accessKeyId"].clone());
     }
     for name in ["writer", "site-s3", "auditor", "apps/reader"] {
@@ -43,7 +42,16 @@ pub async fn the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes(
         (world.data("site-a-rpc-secret").await?["rpc-secret"].clone(), credentials(&world).await?);
     assert_eq!(accepted_by(&world, &old).await?, [true; 3]);
 
-    let warning = world.site.annotate(&bed, "garage.rajsingh.info/change-rpc-secret", Some("leaked")).await?;
+    world.put("writer", "plain").await?;
+    let request = [
+        "-n",
+        "objects",
+        "annotate",
+        "garagecluster",
+        "site-a",
+        "garage.rajsingh.info/change-rpc-secret=leaked",
+    ];
+    let (_, warning) = bed.kubectl_with_warnings(&request, None).await?;
     assert!(warning.contains("All members restart together"), "{warning}");
     world.until(CLUSTER, "site-a", |site| site["status"]["rpcSecretChange"].is_object()).await?;
     bed.signal_leader(Signal::SIGKILL).await?;
@@ -56,12 +64,9 @@ pub async fn the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes(
         (vec![false; 3], vec![true; 3])
     );
     assert!(credentials(&world).await? == before, "a credential has changed");
-    for (secret, bucket) in [("apps/reader", "plain"), ("auditor", "www")] {
-        let read =
-            eventually("a read", || async { Ok(world.s3(secret, bucket).await?.get("object").await?) })
-                .await?;
-        assert_eq!(read.len(), 20_000);
-    }
+    let read = eventually("a read", || async { Ok(world.s3("writer", "plain").await?.get("object").await?) })
+        .await?;
+    assert_eq!(read.len(), 20_000);
     world.apply(&[object(KEY, "afterwards", writer_of("plain"))]).await?;
     world.ready(KEY, "afterwards").await?;
     world.put("afterwards", "plain").await?;

@@ -475,6 +475,11 @@ const NOT_SEEN: &[(&str, &str, &str)] = &[
     ("apps", "statefulsets", "get"),
     ("apps", "statefulsets", "patch"),
     ("", "persistentvolumeclaims", "patch"),
+    // A disk replacement and a rebuild; the suites `replace_disk` and `rolling_rebuild` have them.
+    ("", "persistentvolumes", "get"),
+    ("", "persistentvolumes", "list"),
+    ("storage.k8s.io", "storageclasses", "list"),
+    ("apps", "daemonsets", "get"),
     // The authority is renewed after years; the suite `admission` makes it happen.
     ("", "secrets", "update"),
     // A Pod that was made from an older template, or came while a held member's label was back, and never ran.

@@ -1,4 +1,4 @@
-//! O1: derives the open operations from what is stored.
+//! Q1: derives the open operations from what is stored.
 
 use super::{Activity, Detail, ForProofs, Kind, Stage};
 use crate::factor::FactorPhase;
@@ -126,18 +126,16 @@ impl<'a> Stored<'a> {
 
     fn disk(&self) -> Option<Activity> {
         const ADVICE: &str = "wait until DiskReplaced is True, or end it with `kubectl holdfast cancel`";
-        let record = match Record::of(self.cluster) {
-            Ok(record) => record.filter(|record| !record.is_over(self.cluster))?,
-            Err(_) => {
-                let what = format!("the annotation {REPLACE_DISK} cannot be read");
-                return Some(Activity::new(
-                    Kind::ReplaceDisk,
-                    Stage::Paused,
-                    what,
-                    "see the condition DiskReplaced",
-                ));
-            }
+        let Ok(record) = Record::of(self.cluster) else {
+            let what = format!("the annotation {REPLACE_DISK} cannot be read");
+            return Some(Activity::new(
+                Kind::ReplaceDisk,
+                Stage::Paused,
+                what,
+                "see the condition DiskReplaced",
+            ));
         };
+        let record = record.filter(|record| !record.is_over(self.cluster))?;
         let (stage, what, advice) = if record.is_paused() {
             let advice =
                 "resume it with `kubectl holdfast replace-disk`, or end it with `kubectl holdfast cancel`";
@@ -167,8 +165,8 @@ impl<'a> Stored<'a> {
 
     fn rebuild(&self) -> Option<Activity> {
         const PAUSE: &str = "finish it, or pause it with `kubectl holdfast rebuild --pause`";
-        let (state, record) = (self.cluster.rebuild(), self.cluster.member_rebuild());
-        let (stage, what, advice) = match (state.has_turn, state.is_requested, state.is_paused) {
+        let (rebuild, record) = (self.cluster.rebuild(), self.cluster.member_rebuild());
+        let (stage, what, advice) = match (rebuild.has_turn, rebuild.is_requested, rebuild.is_paused) {
             (true, ..) => (Stage::Running, "a rolling rebuild is under way", PAUSE),
             (false, true, false) => (Stage::Requested, "a rolling rebuild is under way", PAUSE),
             (false, true, true) => {

@@ -1,4 +1,4 @@
-//! O2: which operation may start beside which. [`cell`] has no wildcard, so a new kind does not compile until every pair is decided.
+//! Q2: which operation may start beside which. [`cell`] has no wildcard, so a new kind does not compile until every pair is decided.
 
 use std::fmt::Write as _;
 
@@ -236,8 +236,8 @@ impl Exception {
 /// The table as a page of the manual.
 pub(crate) fn reference_page() -> String {
     let mut page = "# Operations\n\n<!-- Generated from crds/src/operations/operation/table.rs. Do not edit. -->\n\n\
-        Which operation may start beside which. `kubectl holdfast status` lists the open ones with their stages; see \
-        [Follow and cancel operations](../operations.md). A pair that is not listed starts at once. The rows of `proof` apply to \
+        Which operation may start beside which. `kubectl holdfast status` lists the open ones with their stages. \
+        A pair that is not listed starts at once. The rows of `proof` apply to \
         automatic proofs.\n\n\
         | To start | Beside | Refused while that is | Waits while that is | Unless |\n| --- | --- | --- | --- | --- |\n"
         .to_owned();

@@ -177,6 +177,14 @@ impl Record {
         Ok((cluster.uid().unwrap_or_default() == record.site_uid).then_some(record))
     }
 
+    /// Q3: the request whose replacement is complete or cancelled, or was restored from a backup. It must not begin again.
+    pub fn ended_request(cluster: &GarageCluster) -> Option<String> {
+        let record: Self = serde_json::from_str(cluster.annotation(REPLACE_DISK)?).ok()?;
+        let has_ended = matches!(record.step, Step::Done | Step::Cancel | Step::Cancelled)
+            || cluster.uid().unwrap_or_default() != record.site_uid;
+        record.request.filter(|key| has_ended && !record.is_rebuild && !key.is_empty())
+    }
+
     /// A changed copy.
     #[must_use]
     pub fn with(&self, change: impl FnOnce(&mut Self)) -> Self {
@@ -212,14 +220,14 @@ impl Record {
         !self.is_rebuild && self.member == request.member && self.request == Some(request.key())
     }
 
-    /// Whether an earlier release began it, and this request lets the operator continue it.
+    /// Q5: whether an earlier release began it, and this request lets the operator continue it.
     pub fn is_adopted_by(&self, request: &DiskRequest) -> bool {
         self.request.is_none()
             && !self.is_rebuild
             && (&self.member, self.identity) == (&request.member, request.identity)
     }
 
-    /// O4: the first option with which a request asks for something else than this replacement does.
+    /// Q3: the first option with which a request asks for something else than this replacement does.
     pub fn difference(&self, request: &DiskRequest) -> Option<&'static str> {
         let asked = self.with_target_of(request);
         let differs = [
@@ -261,7 +269,7 @@ impl Record {
         }
     }
 
-    /// O4: whether its request was removed, or reverted to an earlier one. A turn ends with its rebuild only before its member is held.
+    /// Q3: whether its request was removed, or reverted to an earlier one. A turn ends with its rebuild only before its member is held.
     pub fn is_withdrawn(&self, cluster: &GarageCluster) -> bool {
         self.request.is_some()
             && match cluster.disk_request() {
@@ -275,6 +283,11 @@ impl Record {
     /// Whether the operator leaves it alone until its command is repeated.
     pub const fn is_paused(&self) -> bool {
         self.request.is_none() || self.halted.is_some()
+    }
+
+    /// H48: whether somebody was asked to swap its disks, so that a revert alone must not start its member.
+    pub fn is_being_swapped(&self) -> bool {
+        self.step == Step::NewDisks && self.awaits_swap() && self.halted.is_none() && !self.is_rebuild
     }
 
     /// Whether the next check of the new disks waits for a confirmation.

@@ -267,7 +267,7 @@ table! {
             "Do not touch the disk. Find and stop the client that sets the label, such as a script or another operator, or release the hold.";
         QuorumLost False Act
             "During the hold, another member went down or the remaining members lost their quorum. The operator does not release the hold automatically."
-            "Bring the other member back, or release the hold to bring this one back, whichever is quicker.";
+            "If another member is down, bring it back, or release the hold to bring this one back, whichever is quicker. If it has only answered late, this passes.";
         Restoring False Working
             "The hold is released, and the member is starting."
             "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, fix it: for example a missing marker file, a Node that the pool no longer selects, or a damaged record. To work on the disk again, hold the member again.";
@@ -358,7 +358,7 @@ table! {
             "Nothing.";
         WaitingForMembers False Waiting
             "Some members are not yet scheduled, started, connected or assigned a role."
-            "Wait. If this persists, check the Pod and the Node that the message names. If the member's disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+            "Wait. If this persists, check the Pod and the Node that the message names. During a change of the factor, follow `ReplicationFactorRaised`. Otherwise, if the member's disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         WaitingForReplacement False Waiting
             "A member started with an identity other than the recorded one, or a replacement is not finished."
             "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast replace-disk CLUSTER MEMBER`, with --swapped if the new disk is already in place.";

@@ -59,7 +59,7 @@ pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory:
         }
     }
     if factor::withholds_garage(&cluster, maintenance::subject(&cluster).is_some()) {
-        let what = format!("the members, because {}", change.describe());
+        let what = format!("it is not asked while {}", change.describe());
         seen.garage =
             Some(std::mem::replace(&mut observation.garage, GarageView::not_observed(NotObserved { what })));
     }

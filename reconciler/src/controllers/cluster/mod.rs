@@ -234,7 +234,7 @@ async fn reconcile_one(name: ObjectRef<GarageCluster>, shared: Arc<Shared>) -> R
     let mut memory = memory.lock().await;
     let started = tokio::time::Instant::now();
     let span = spans::pass(name.namespace.as_deref(), &name.name);
-    let result = reconcile::run(&name, &shared, &mut memory).instrument(span.clone()).await;
+    let result = Box::pin(reconcile::run(&name, &shared, &mut memory)).instrument(span.clone()).await;
     shared.metrics.record_reconcile(&name, started.elapsed(), result.is_ok());
     match &result {
         Ok(_) => span.record("result", "ok"),

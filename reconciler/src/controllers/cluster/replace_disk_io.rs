@@ -2,6 +2,7 @@
 //! condition of an earlier observation.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use holdfast_crds::conditions::{Condition, ConditionType, RebuildReason, ReplaceDiskReason as Reason};
@@ -132,8 +133,8 @@ async fn forbidden(
 ) -> Result<Option<String>, client::Error> {
     let mut answers = BTreeMap::new();
     for (permission, _) in actions.iter().filter_map(Action::grant) {
-        if !answers.contains_key(&permission) {
-            answers.insert(permission, api.may(permission).await?);
+        if let Entry::Vacant(answer) = answers.entry(permission) {
+            answer.insert(api.may(permission).await?);
         }
     }
     let lacking =

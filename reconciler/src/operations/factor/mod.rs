@@ -264,8 +264,8 @@ impl Run<'_> {
         }
         let is_after_restart = self.change.phase != Phase::Proving;
         let advice = if is_after_restart && proof.reason == FullyReplicatedReason::BlockErrors.as_str() {
-            ". If that lasts, the restart may have interrupted uploads: run `kubectl holdfast missing-blocks`, and see \
-             'Interrupted uploads' in the manual"
+            ". Blocks that are not copied yet count as errors for about 20 minutes. If that lasts longer, the restart may have \
+             interrupted uploads: run `kubectl holdfast missing-blocks`, and see 'Interrupted uploads' in the manual"
         } else {
             ""
         };

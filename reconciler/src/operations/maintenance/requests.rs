@@ -4,7 +4,7 @@ use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REBUILD, REPLACE_IDENTITY};
 use holdfast_crds::rebuild::{self, MemberRebuild};
-use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::replace_disk::{DiskRequest, Record};
 use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -84,10 +84,10 @@ pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
     spent
 }
 
-/// O4: records each token whose operation has ended, or that the cluster was created with.
+/// Q3: records each token whose operation has ended, or that the cluster was created with.
 fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
     const REMEMBERED: usize = 8;
-    let spend = |list: &mut Vec<String>, requested: Option<String>, ended: Option<String>| {
+    let remember = |list: &mut Vec<String>, requested: Option<String>, ended: Option<String>| {
         if let Some(token) =
             requested.filter(|_| is_new(cluster)).or(ended).filter(|token| !list.contains(token))
         {
@@ -96,22 +96,16 @@ fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
         }
     };
     let completed = cluster.member_rebuild().and_then(MemberRebuild::completed_token);
-    spend(
+    remember(
         &mut spent.rebuilds,
         rebuild::token(cluster.annotation(REBUILD)).map(str::to_owned),
         completed.map(str::to_owned),
     );
     let completed = cluster.rpc_secret_change().and_then(|it| it.completed_token().map(str::to_owned));
-    spend(&mut spent.rpc_secret_changes, cluster.rpc_secret_token().map(str::to_owned), completed);
+    remember(&mut spent.rpc_secret_changes, cluster.rpc_secret_token().map(str::to_owned), completed);
     let request = cluster.disk_request().and_then(Result::ok);
-    // A request that stays after its cancellation must not begin again.
-    let has_ended = |it: &Record| {
-        it.step == Step::Done
-            || it.step == Step::Cancelled && request.as_ref().is_some_and(|request| it.answers(request))
-    };
-    let ended =
-        cluster.disk_replacement().filter(|it| !it.is_rebuild && has_ended(it)).and_then(|it| it.request);
-    spend(&mut spent.disk_replacements, request.as_ref().map(DiskRequest::key), ended);
+    let ended = Record::ended_request(cluster);
+    remember(&mut spent.disk_replacements, request.as_ref().map(DiskRequest::key), ended);
 }
 
 /// The request that a record answered.

@@ -83,6 +83,31 @@ pub fn swapped_too_early(record: &Record) -> Error {
     Error::usage(what)
 }
 
+/// H45: ends a request that may name the wrong member, and that would stop it without a proof as soon as the other one returns.
+pub(super) fn refuse_for_good(
+    site: &Site,
+    request: &DiskRequest,
+    consent: Consent,
+    now: Time,
+) -> Option<Plan> {
+    let other = case::other_down(site, &request.member).filter(|_| consent.unverified)?;
+    let why = format!(
+        "nothing was changed, because another member, {other}, was down or out of service when {} was to be stopped without a proof. \
+         If {other} has the failed disk, name that member. Otherwise bring it back, and repeat the request with another token",
+        request.member
+    );
+    let ended =
+        Record::new(&site.cluster, request, now).at(Step::Cancelled, now).with(|it| it.halted = Some(why));
+    Some(keep_rebuild_waiting(site, requests::store(Some(&ended))))
+}
+
+/// U9: the record that this write replaces may be all that keeps a rebuild from continuing after a cancelled turn.
+fn keep_rebuild_waiting(site: &Site, mut plan: Plan) -> Plan {
+    plan.also
+        .extend(site.cluster.has_cancelled_turn().then(|| (key::REBUILD_PAUSED, Some("true".to_owned()))));
+    plan
+}
+
 /// What keeps any replacement from beginning.
 fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
     let (member, arguments) = (&request.member, site.arguments());
@@ -191,7 +216,7 @@ pub fn check_nodes(
 pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Result<Plan, Error> {
     let record = &record.with(|it| it.content = content);
     let of_content = if content { with_content(site, record)? } else { None };
-    match record.first {
+    let write = match record.first {
         Step::Verify => {
             requests::hold(site, record)?;
             of_content.map_or_else(|| requests::verify(site, record, false, now), Ok)
@@ -202,7 +227,8 @@ pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Re
         Step::Hold => requests::hold(site, record),
         Step::Replace => requests::replace(site, record),
         _ => Ok(requests::store(Some(record))),
-    }
+    };
+    Ok(keep_rebuild_waiting(site, write?))
 }
 
 /// W9: the write of a request with `content`, which also stores the record. `None` if the copies are already being read, or

@@ -145,6 +145,9 @@ async fn begin_request(api: &Api, site: &Site, request: &DiskRequest, now: Time)
         swapped: is_confirmed(Question::Swapped),
         node_is_off: false,
     };
+    if let Some(write) = begin::refuse_for_good(site, request, consent, now) {
+        return Ok(Next::Write(write));
+    }
     let record = begin::plan(site, request, machine, consent, now)?;
     let write = begin::first_write(site, &record, request.content, now)?;
     let trial = Box::pin(Trial::read(api, site, &record, machine)).await?;
@@ -174,7 +177,7 @@ async fn begin_turn(api: &Api, site: &Site, turn: &Turn, now: Time) -> Result<Ne
     Box::pin(prepare(&trial, retain, write, now)).await
 }
 
-/// O5: the first write is made only when nothing that the later steps need is known to be missing.
+/// Q4: the first write is made only when nothing that the later steps need is known to be missing.
 async fn prepare(trial: &Trial<'_>, retain: Vec<Action>, write: Plan, now: Time) -> Result<Next, Error> {
     // The Pod of the trial takes a share of the quota that the dry runs ask about.
     if trial.pod.is_none() {

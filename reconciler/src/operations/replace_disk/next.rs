@@ -110,8 +110,8 @@ pub(crate) fn next(facts: &Facts, consent: Consent) -> Decision {
     let next = match record.step {
         Step::Verify => facts.verify(consent)?,
         Step::Hold => facts.hold(consent)?,
-        Step::SetAside => facts.gate(consent)?.unwrap_or_else(|| facts.set_aside()),
-        Step::NewDisks => match facts.gate(consent)? {
+        Step::SetAside => facts.gate(consent).unwrap_or_else(|| facts.set_aside()),
+        Step::NewDisks => match facts.gate(consent) {
             Some(closed) => facts.interrupt_swap(closed),
             None => facts.new_disks(consent)?,
         },
@@ -394,7 +394,7 @@ impl Facts {
                 return Ok(next);
             }
         }
-        if let Some(closed) = self.gate(consent)? {
+        if let Some(closed) = self.gate(consent) {
             return Ok(closed);
         }
         let step = if record.swap().is_tied_to_node() { Step::NewDisks } else { Step::SetAside };
@@ -413,37 +413,37 @@ impl Facts {
     }
 
     /// H45: why the member's disks may not be changed now; `None` if they may. It is checked before every change.
-    fn gate(&self, consent: Consent) -> Result<Option<Next>, Error> {
+    fn gate(&self, consent: Consent) -> Option<Next> {
         let Self { site, record, disks, .. } = self;
         let member = &record.member;
         if self.has_left() {
             let is_safe = record.step > Step::Hold || site.has_hold_reason(Reason::SafeToService);
-            return Ok(self.without_proof(consent).filter(|_| !is_safe));
+            return self.without_proof(consent).filter(|_| !is_safe);
         }
         if !requests::is_held(site, record) || !begin::is_same_hold(site, record) {
-            return Ok(Some(self.overtaken("another client has ended its hold")));
+            return Some(self.overtaken("another client has ended its hold"));
         }
         if !case::is_off(site, member) {
             let is_answer =
                 case::hold_of(site, member).is_some_and(|hold| hold.phase != ServicePhase::InService);
             let unseen = || Next::Wait("the operator has not seen the request yet".to_owned());
-            return Ok(Some(if is_answer { of_verdict(verdict::hold(site)) } else { unseen() }));
+            return Some(if is_answer { of_verdict(verdict::hold(site)) } else { unseen() });
         }
         let is_unconfirmed = site.has_hold_reason(Reason::TerminationUnconfirmed);
         if is_unconfirmed && let Some(next) = self.await_machine(consent) {
-            return Ok(Some(next));
+            return Some(next);
         }
         // In this state, the operator does not report on the other members.
         if let Some(other) = case::other_down(site, member).filter(|_| is_unconfirmed) {
-            return Ok(Some(Next::Attention(format!(
+            return Some(Next::Attention(format!(
                 "another member, {other}, is down, so the site may need the disks of {member}; bring {other} back first"
-            ))));
+            )));
         }
         let lacks_proof = is_unconfirmed
             || site.has_hold_reason(Reason::Stopped)
             || site.has_hold_reason(Reason::NotProven);
         let verdict = verdict::hold(site);
-        Ok(match (&disks.stopped, verdict) {
+        match (&disks.stopped, verdict) {
             (Ok(()), Verdict::Reached(_)) => None,
             (Ok(()), _) if lacks_proof => self.without_proof(consent),
             (Err(why), Verdict::Reached(_) | Verdict::Expected(_)) => Some(Next::Attention(why.clone())),
@@ -456,7 +456,7 @@ impl Facts {
                 ),
             )),
             (_, verdict) => Some(of_verdict(verdict)),
-        })
+        }
     }
 
     /// H45: what is needed to continue although the hold is not safe; `None` once the confirmation is stored.

@@ -1,4 +1,4 @@
-//! O4: what the request and the record of a site ask of the operator. Pure.
+//! Q3: what the request and the record of a site ask of the operator. Pure.
 
 use holdfast_crds::conditions::{Condition, ReplaceDiskReason as Reason};
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_REQUEST;
@@ -42,6 +42,15 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
         }
         Some(record) if record.request.is_some() && !matches!(record.step, Step::Done | Step::Cancelled) => {
             let may_turn_back = record.step < Step::Release || record.halted.is_some();
+            if record.is_withdrawn(cluster) && record.is_being_swapped() {
+                let why = format!(
+                    "the request is gone, but somebody may be swapping the disks of {}. When the old ones are in place, run `kubectl \
+                     holdfast cancel{}`. To continue instead, restore the request",
+                    record.member,
+                    site.arguments()
+                );
+                return Standing::Stuck(Condition::no(Reason::Blocked, why));
+            }
             if record.is_withdrawn(cluster) && may_turn_back {
                 return store(Some(begin::cancellation(site, &record, now).0));
             }
@@ -56,6 +65,10 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
         _ if new.is_some() => new.map_or(Standing::Idle(None), Standing::Requested),
         Some(record) if record.step == Step::Cancelled && !is_needed(site, &record, request.as_ref()) => {
             store(None)
+        }
+        // The same request may return months later, for the next failure of the disk. This result must not answer it.
+        Some(record) if record.step == Step::Done && !record.is_rebuild && record.is_withdrawn(cluster) => {
+            store(Some(record.with(|it| it.request = None)))
         }
         record => Standing::Idle(outcome(site, record.as_ref())),
     }

@@ -86,7 +86,7 @@ pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error>
     }))
 }
 
-/// O5: checks that this turn's claims can get volumes, and returns what the volumes of all remaining turns need before the first.
+/// Q4: checks that this turn's claims can get volumes, and returns what the volumes of all remaining turns need before the first.
 pub(super) async fn check_volumes(api: &Api, site: &Site, turn: &Turn) -> Result<Vec<Action>, Error> {
     if let Some(wanted) = wanted_volumes(&site.cluster, request::find(site, &turn.member)?, None) {
         let supply = Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? };

@@ -55,11 +55,12 @@ impl Decision {
     }
 }
 
+/// Y1.
 pub(crate) fn step(facts: &Facts<'_>) -> Decision {
     let cluster = &*facts.site.observation.kubernetes.cluster;
     let last = cluster.rpc_secret_change();
     let open = last.filter(|it| it.phase != Phase::Completed);
-    // O4: the request that a new cluster came with is spent by its first status.
+    // Q3: the request that a new cluster came with is spent by its first status.
     let request = cluster.rpc_secret_request().filter(|_| !crate::maintenance::is_new(cluster));
     if open.is_none() && request.is_none() {
         return ended(cluster, last.cloned());
@@ -145,6 +146,11 @@ fn switch(facts: &Facts<'_>, site: &SiteState<'_>, change: &RpcSecretChange) -> 
 /// Y4.
 fn restart_members(facts: &Facts<'_>, site: &SiteState<'_>, change: &RpcSecretChange) -> Decision {
     let view = &facts.site.observation.kubernetes;
+    let current = rpc::read(site.site, &view.secrets).filter(|it| it.is_recorded(&view.cluster));
+    if let Some(it) = current.filter(|it| it.replaces.is_none() && it.fingerprint() != change.replaces) {
+        let mark = vec![rpc::mark(it.secret, &change.replaces)];
+        return Decision::changing(change.clone(), "the restored Secret is marked as changed", mark);
+    }
     let is_new = |spec| rpc::is_changed(view, spec, &change.replaces);
     let started = site
         .members

@@ -33,10 +33,10 @@ impl Keys {
         let handles =
             clusters.iter().filter(|it| it.data["spec"]["connectTo"]["clusterRef"]["name"] == *site.name);
         let names: Vec<String> = handles.map(DynamicObject::name_any).chain([site.name.clone()]).collect();
-        let named = keys
+        let of_site = keys
             .into_iter()
             .filter(|key| names.iter().any(|it| key.data["spec"]["clusterRef"]["name"] == **it));
-        let at_risk = named.filter_map(|key| {
+        let at_risk = of_site.filter_map(|key| {
             let name = Name::of(&key);
             let is_safe =
                 |key: GarageKey| key.cluster().namespace != site.namespace || !needs_old_secret(&key);

@@ -126,11 +126,10 @@ fn a_named_secret_is_changed_only_to_another_valid_value() {
     let mut site = Site::new(true);
     let old =
         site.world.get(Kind::Secret, SECRET).unwrap()["data"]["rpc-secret"].as_str().unwrap().to_owned();
-    site.source(
-        std::str::from_utf8(&base64::engine::general_purpose::STANDARD.decode(old).unwrap()).unwrap(),
-    );
+    let old = String::from_utf8(base64::engine::general_purpose::STANDARD.decode(old).unwrap()).unwrap();
+    site.source(&old);
     site.world.settle();
-    for pod in site.world.kubernetes().pods.iter() {
+    for pod in &site.world.kubernetes().pods {
         site.world.perform(&pods::delete(pod));
     }
     site.world.settle();
@@ -139,6 +138,22 @@ fn a_named_secret_is_changed_only_to_another_valid_value() {
     assert!(site.refusal().1.contains("64 hexadecimal"));
     site.source(&"cd".repeat(32));
     assert_eq!((site.finish(1).0, site.recorded()), (Reason::Completed, rpc_fingerprint(&[0xcd; 32])));
+    // A revert has put the leaked value back.
+    site.source(&old);
+    site.request(Some("two"));
+    assert_eq!((site.finish(1).0, site.recorded()), (Reason::Refused, rpc_fingerprint(&[0xcd; 32])));
+}
+
+#[test]
+fn a_change_ends_although_the_new_secret_was_restored_by_hand() {
+    let mut site = Site::new(true);
+    site.request(Some("one"));
+    (0..3).for_each(|_| drop(site.reconcile(usize::MAX)));
+    site.world.edit(Kind::Secret, SECRET, |secret| secret["metadata"]["annotations"] = json!({}));
+    site.world.settle();
+    site.world.perform(&pods::delete(&site.world.kubernetes().pods[0]));
+    site.world.settle();
+    assert_eq!(site.finish(usize::MAX).0, Reason::Completed);
 }
 
 #[rstest]

@@ -6,4 +6,5 @@ pub(crate) mod monitoring;
 pub(crate) mod objects;
 pub(crate) mod owners;
 pub(crate) mod rpc;
+pub(crate) mod secret_data;
 pub mod secrets;

@@ -12,7 +12,8 @@ use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::ResourceExt as _;
 use serde_json::{Map, json};
 
-use super::secrets::{secret_object, value};
+use super::owners;
+use super::secret_data::{secret_object, value};
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{SecretKey, Site};
@@ -73,9 +74,16 @@ pub(crate) fn next(
     entropy: &[u8; 32],
 ) -> Result<[u8; 32], String> {
     let Some(source) = &site.secrets.rpc else { return Ok(*entropy) };
-    Some(of_source(secrets, source)?).filter(|next| names::rpc_fingerprint(next) != old).ok_or_else(|| {
-        format!("Secret {}, which spec.network.rpcSecretRef names, still has the secret in use; put the new one in it", source.name)
-    })
+    let (next, previous) = (of_source(secrets, source)?, read(site, secrets).and_then(|it| it.replaces));
+    let which = match names::rpc_fingerprint(&next) {
+        fingerprint if fingerprint == old => "still has the secret in use",
+        fingerprint if previous == Some(&fingerprint) => "has the secret that the last change has replaced",
+        _ => return Ok(next),
+    };
+    Err(format!(
+        "Secret {}, which spec.network.rpcSecretRef names, {which}; put a new one in it",
+        source.name
+    ))
 }
 
 /// The Secret is immutable, so it is deleted and created again.
@@ -84,6 +92,13 @@ pub(crate) fn replace(site: &Site, secrets: &Secrets, next: &[u8; 32], old: &str
     let stored = secrets.get(&target.name).and_then(|secret| secret.uid());
     let delete = stored.map(|uid| Action::Delete { target, uid, dry_run: false });
     delete.into_iter().chain([Action::Create(object(site, next, Some(old)))]).collect()
+}
+
+/// Restores the mark of a changed Secret that somebody has created again.
+pub(crate) fn mark(secret: &Secret, old: &str) -> Action {
+    let mut next = json!(secret);
+    next["metadata"]["annotations"][RPC_IDENTITY_REPLACES] = old.into();
+    Action::Update(owners::stripped(Kind::Secret, next))
 }
 
 pub(super) fn object(site: &Site, rpc: &[u8; 32], replaces: Option<&str>) -> Object {

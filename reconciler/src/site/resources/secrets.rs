@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::{Map, Value, json};
 
 use super::rpc::{self, Rpc};
+use super::secret_data::{secret_object, value};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Pool, SecretKey, Site};
@@ -307,10 +308,6 @@ fn credential_values<'a>(
     Ok(values)
 }
 
-pub(crate) fn value<'a>(secrets: &'a BTreeMap<String, Arc<Secret>>, key: &SecretKey) -> Option<&'a [u8]> {
-    Some(secrets.get(&key.name)?.data.as_ref()?.get(&key.key)?.0.as_slice())
-}
-
 /// Y3: Pods take a changed RPC secret from the copy of the tokens, which has a new name. A kubelet may keep the old value of an
 /// immutable Secret that was created again.
 fn copied(rpc: &Rpc<'_>) -> Option<String> {
@@ -353,30 +350,6 @@ fn credentials_object(
     let annotations =
         Map::from_iter([(annotation::cluster::STATIC_CREDENTIALS_REVISION.to_owned(), revision.into())]);
     secret_object(id, name, &labels, &annotations, &data.into())
-}
-
-pub(super) fn secret_object(
-    id: &ClusterId,
-    name: &str,
-    labels: &Map<String, Value>,
-    annotations: &Map<String, Value>,
-    data: &Value,
-) -> Object {
-    Object::new(
-        Kind::Secret,
-        json!({
-            "metadata": {
-                "name": name,
-                "namespace": id.namespace,
-                "labels": labels,
-                "annotations": annotations,
-                "ownerReferences": labels::owner(id),
-            },
-            "immutable": true,
-            "type": "Opaque",
-            "stringData": data,
-        }),
-    )
 }
 
 /// Sets annotations on the GarageCluster, on the very object that was read.

@@ -8,7 +8,7 @@ use crate::observe::KubernetesView;
 use crate::rollout::{OldToken, Tokens};
 use crate::site::desired::model::{SecretKey, Site};
 use crate::site::pods::{self, ADMIN_TOKEN, METRICS_TOKEN, token_key};
-use crate::site::resources::secrets;
+use crate::site::resources::{secret_data, secrets};
 
 /// Compares the tokens of all Pods with their sources. `None` while a source is missing, invalid or unreadable.
 pub(crate) fn read(site: &Site, view: &KubernetesView, is_suspended: bool) -> Option<Tokens> {
@@ -21,7 +21,7 @@ pub(crate) fn read(site: &Site, view: &KubernetesView, is_suspended: bool) -> Op
         token_key(pod, which).is_some_and(|(name, key)| {
             let is_current_copy = name == copy;
             // Deleting an old copy does not take its token from a running process.
-            let token = secrets::value(&view.secrets, &SecretKey { name, key });
+            let token = secret_data::value(&view.secrets, &SecretKey { name, key });
             !is_current_copy && token.is_none_or(|token| Some(token.trim_ascii()) != wanted)
         })
     };

@@ -259,10 +259,10 @@ impl State {
         };
         match self.next(bug) {
             Some(Next::Write(plan)) => {
-                self.pending = vec![Change::Annotate([vec![(plan.key, plan.value)], plan.also].concat())]
+                self.pending = vec![Change::Annotate([vec![(plan.key, plan.value)], plan.also].concat())];
             }
             Some(Next::Keep(volumes)) => {
-                self.kept.extend(volumes.into_iter().map(|(name, record)| (name, json!(record).to_string())))
+                self.kept.extend(volumes.into_iter().map(|(name, record)| (name, json!(record).to_string())));
             }
             Some(Next::Do(actions)) => {
                 let change = |action| match action {
@@ -333,7 +333,7 @@ impl State {
         let is_valid = self.proof.3 && !self.proof.1;
         match self.hold {
             _ if token != self.proof.0.as_ref() => {
-                (self.proof.0, self.proof.1, self.proof.3) = (token.cloned(), true, false)
+                (self.proof.0, self.proof.1, self.proof.3) = (token.cloned(), true, false);
             }
             Hold::Out { since, .. } if !is_held => {
                 self.hold = if self.has_new_metadata() { Hold::Restoring { since } } else { Hold::Back };
@@ -350,13 +350,13 @@ impl State {
                 self.hold = Hold::Out { since: self.clock + 1, is_proven: false }
             }
             Hold::Restoring { .. } if self.annotations.contains_key(key::REPLACE_IDENTITY) => {
-                self.hold = Hold::Replaced
+                self.hold = Hold::Replaced;
             }
             Hold::None | Hold::Back if is_held && is_valid => {
                 self.hold = Hold::Out { since: self.clock + 1, is_proven: true }
             }
             Hold::None | Hold::Back | Hold::Replaced if self.proof.1 => {
-                self.proof = (self.proof.0.clone(), false, Some(self.clock + 1), true)
+                self.proof = (self.proof.0.clone(), false, Some(self.clock + 1), true);
             }
             _ => return,
         }

@@ -77,7 +77,7 @@ async fn shown(volumes: Vec<Value>, nodes: Option<Vec<Value>>) -> (String, Strin
     let proof = json!({"verification": {"phase": "Verified", "startedAt": at(21)}});
     let status = json!({"conditions": condition("FullyReplicated", "True", "Verified"), "redundancy": proof});
     let mut sites = [site(&json!({}), &status)];
-    api.add_kept_volumes(&mut sites).await;
+    Box::pin(api.add_kept_volumes(&mut sites)).await;
     let kept = report(&sites[0].cluster, &[]).with_volumes(&sites[0]).kept_volumes.remove(0);
     (format!("{:?}", kept.state), kept.advice())
 }

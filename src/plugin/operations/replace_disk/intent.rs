@@ -76,7 +76,7 @@ pub fn resumed(
     let Some(record) = stored(site)?.filter(|record| record.step != Step::Cancelled) else { return Ok(None) };
     let is_named = names(site, &record, arguments.of.member());
     if record.is_over(&site.cluster) {
-        // O4: exit code 0 lets a script wipe the disks that it named, so a result answers only a command for the same disks.
+        // Q3: exit code 0 lets a script wipe the disks that it named, so a result answers only a command for the same disks.
         let mut asked = with_flags(record.as_request(String::new()), arguments);
         asked.new = arguments.new.clone().unwrap_or(Selection::All);
         let is_another = !is_named
@@ -181,8 +181,8 @@ pub fn resume(site: &Site, stored: &Record, arguments: &Arguments, token: &str) 
         (record != *stored).then(|| (key::REPLACE_DISK, Some(record.text()))),
         image(site, arguments.image.as_ref(), false),
     ];
-    let changed = stored.difference(&request);
-    let case = match changed {
+    let difference = stored.difference(&request);
+    let case = match difference {
         Some(option) => format!(
             "--{option} changes the plan of the replacement that began at {}. This is the new plan.",
             record.started_at
@@ -191,7 +191,7 @@ pub fn resume(site: &Site, stored: &Record, arguments: &Arguments, token: &str) 
             format!("This replacement began at {}, and is at {}.", record.started_at, text::position(&record))
         }
     };
-    Ok(intent(record, changes.into_iter().flatten().collect(), changed.is_some(), case))
+    Ok(intent(record, changes.into_iter().flatten().collect(), difference.is_some(), case))
 }
 
 /// The request for a new replacement: the one that waits for this member, or else one with this token.

@@ -51,14 +51,14 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let Planned { site, intent, .. } = Box::pin(run.commit(planned, consent)).await?;
     let mut follower = Follower::new(api, &site, consent, input, arguments.keep_waiting, limit.is_some());
     let is_own = !intent.is_begun && intent.changes.iter().any(|(key, _)| *key == key::REPLACE_DISK_REQUEST);
-    let mut followed = Followed { record: intent.record, is_begun: intent.is_begun };
+    let mut seen = Followed { record: intent.record, is_begun: intent.is_begun };
     let end = tokio::select! {
-        end = Box::pin(run.follow(&mut follower, &mut followed)) => Ok(end),
+        end = Box::pin(run.follow(&mut follower, &mut seen)) => Ok(end),
         () = expiry(limit) => Err(code::TIMEOUT),
         Ok(()) = tokio::signal::ctrl_c() => Err(code::INTERRUPTED),
     };
     follower.view.clear();
-    let (record, command) = (&followed.record, followed.record.command(&site.cluster));
+    let (record, command) = (&seen.record, seen.record.command(&site.cluster));
     let goes_on = if record.step == Step::Cancel {
         format!("The operator continues the cancellation. To follow it, run `{command} --cancel`")
     } else {
@@ -68,7 +68,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     };
     match end {
         Ok(Ok(text)) => print(&text),
-        Ok(Err(failure)) if is_own && !followed.is_begun && Box::pin(run.withdraw(record)).await => {
+        Ok(Err(failure)) if is_own && !seen.is_begun && Box::pin(run.withdraw(record)).await => {
             Err(Failure {
                 what: format!("{}. The request is withdrawn", failure.what.trim_end_matches('.')),
                 ..failure
@@ -335,33 +335,25 @@ impl Run<'_> {
     }
 
     /// Returns the text of the result.
-    async fn follow(
-        &mut self,
-        follower: &mut Follower<'_>,
-        followed: &mut Followed,
-    ) -> Result<String, Failure> {
+    async fn follow(&mut self, follower: &mut Follower<'_>, seen: &mut Followed) -> Result<String, Failure> {
         loop {
-            let round = Box::pin(self.round(follower, followed)).await;
+            let round = Box::pin(self.round(follower, seen)).await;
             if let Some(end) = follower.conclude(round).await {
                 return end;
             }
         }
     }
 
-    async fn round(&mut self, follower: &mut Follower<'_>, followed: &mut Followed) -> Result<Flow, Failure> {
+    async fn round(&mut self, follower: &mut Follower<'_>, seen: &mut Followed) -> Result<Flow, Failure> {
         let mut site = Box::pin(self.checker.site(&self.cluster)).await?;
-        let last = &followed.record;
+        let last = &seen.record;
         let is_same = |it: &Record| {
             it.member == last.member
-                && if followed.is_begun {
-                    it.started_at == last.started_at
-                } else {
-                    it.request == last.request
-                }
+                && if seen.is_begun { it.started_at == last.started_at } else { it.request == last.request }
         };
         let stored = intent::stored(&site)?.filter(is_same);
-        let is_waiting = !followed.is_begun
-            && site.cluster.new_disk_request().is_some_and(|request| last.answers(&request));
+        let is_waiting =
+            !seen.is_begun && site.cluster.new_disk_request().is_some_and(|request| last.answers(&request));
         let is_cancelled = stored.as_ref().map_or(!is_waiting, |it| it.step >= Step::Cancel);
         if is_cancelled && !self.arguments.cancel {
             let what = format!(
@@ -377,9 +369,9 @@ impl Run<'_> {
         });
         if let Some(record) = stored {
             follower.view.observe(&site, &record, now());
-            *followed = Followed { record, is_begun: true };
+            *seen = Followed { record, is_begun: true };
         }
-        let record = &followed.record;
+        let record = &seen.record;
         if !is_over || site.notices.iter().any(crate::notice::Notice::is_stale) && !is_cancelled {
             return Box::pin(follower.attend(&site, Some(record))).await;
         }

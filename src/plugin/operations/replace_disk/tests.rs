@@ -114,7 +114,7 @@ fn repeating_the_command_hands_a_paused_replacement_to_the_operator() {
         changed(World::new(CLAIMS).replacing("new=data", Step::NewDisks), |it| it.request = None);
     earlier.annotations.as_object_mut().unwrap().remove(key::REPLACE_DISK_REQUEST);
     let halted = changed(World::new(CLAIMS).replacing("new=data", Step::NewDisks), |it| {
-        it.halted = Some(String::new())
+        it.halted = Some(String::new());
     });
     for world in [earlier, halted] {
         let (site, before) = (world.site(), world.record());

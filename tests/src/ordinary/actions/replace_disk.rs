@@ -54,6 +54,7 @@ pub(in super::super) async fn finish(world: &mut World, member: &str) -> Result<
         }
         "ConfirmUnverified" => "--unverified",
         "Paused" => "--cancel",
+        "Blocked" if site["metadata"]["annotations"][REQUEST].is_null() => "--cancel",
         _ if record.contains(r#""step":"Cancel""#) => "--cancel",
         _ => "",
     };

@@ -1,7 +1,7 @@
-//! O4 and H47: requests and confirmations that are repeated, reverted or left over.
+//! Q3 and H47: requests and confirmations that are repeated, reverted or left over.
 
 use holdfast_crds::conditions::ReplaceDiskReason as Reason;
-use holdfast_crds::replace_disk::Question;
+use holdfast_crds::replace_disk::{Question, Record};
 
 use super::*;
 use crate::replace_disk::next::{Next, answer};
@@ -46,8 +46,12 @@ fn a_result_answers_only_the_request_for_the_same_disks() {
         (Some("new=data token=2"), Some(Reason::Replacing)),
         (None, None),
     ] {
-        assert_eq!(done.clone().requesting(words).reason(), expected, "{words:?}");
+        assert_eq!(done.clone().requesting(words).settled().reason(), expected, "{words:?}");
     }
+    let mut again = done.clone().requesting(None).settled().requesting(Some("new=data"));
+    again.status["spentRequests"] =
+        json!({"diskReplacements": [Record::ended_request(&done.site().cluster)]});
+    assert_eq!(again.reason(), Some(Reason::Spent));
     assert_eq!(
         done.with_record(|it| it.unwrap().with(|it| it.one_copy = true)).reason(),
         Some(Reason::KeepOldDisks)
@@ -120,4 +124,40 @@ fn a_confirmation_counts_only_for_its_own_occasion() {
     };
     let is_off = |minute| answer(Question::NodeIsOff, &world.record(), Some(&outage(minute)));
     assert_ne!(is_off(1), is_off(2));
+}
+
+#[test]
+fn a_revert_does_not_start_a_member_whose_disks_are_being_swapped() {
+    let world =
+        World::new(POOL).replacing("", Step::NewDisks).held("SafeToService").requesting(None).settled();
+    assert_eq!((world.reason(), world.record().step), (Some(Reason::Blocked), Step::NewDisks));
+}
+
+#[test]
+fn a_request_is_spent_by_its_cancellation_and_by_a_restore() {
+    let ended = |world: World| Record::ended_request(&world.site().cluster);
+    let open = World::new(CLAIMS).replacing("new=data", Step::NewDisks);
+    assert_eq!(ended(open.clone()), None);
+    assert_eq!(ended(open.clone().requesting(None).settled()), Some(id(2)));
+    assert_eq!(
+        ended(open.with_record(|it| it.unwrap().with(|it| it.site_uid = "earlier".into()))),
+        Some(id(2))
+    );
+}
+
+#[test]
+fn a_request_without_a_proof_does_not_wait_for_another_member_to_return() {
+    let world = World::new(CLAIMS).with_down(0).requesting(Some(""));
+    let refusal = |unverified| {
+        begin::refuse_for_good(
+            &world.site(),
+            &world.request("").0,
+            Consent { unverified, ..Consent::default() },
+            at(0),
+        )
+    };
+    assert_eq!(refusal(false), None);
+    let later =
+        World { annotations: world.clone().apply(&refusal(true).unwrap()).annotations, ..World::new(CLAIMS) };
+    assert_eq!(later.settled().reason(), Some(Reason::Blocked));
 }

@@ -78,3 +78,12 @@ fn a_turn_accepts_no_confirmation_in_place_of_its_proof() {
     let next = broken.next(Consent { unverified: true, ..Consent::default() });
     assert!(matches!(next, Next::Attention(why) if why.contains("continues only with a proof")));
 }
+
+#[test]
+fn a_rebuild_stays_interrupted_when_another_disk_is_replaced_after_a_cancelled_turn() {
+    let world = offered(begin(&World::new(CLAIMS), 2, 0).unwrap())
+        .with_record(|it| it.unwrap().at(Step::Cancelled, at(1)));
+    let write = begin::first_write(&world.site(), &world.plan("").unwrap(), false, at(2)).unwrap();
+    let later = world.apply(&write).with_record(|it| it.unwrap().at(Step::Done, at(3)));
+    assert_eq!(turn::due(&later.site()), None);
+}
