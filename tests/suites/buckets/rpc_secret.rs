@@ -30,7 +30,7 @@ async fn credentials(world: &World) -> Result<Vec<Value>> {
         let key = world.until(KEY, name, |key| condition(key, "Recoverable")["status"] == "True").await?;
         all.push(key["status"]["accessKeyId"].clone());
     }
-    for name in ["writer", "site-s3", "auditor", "apps/reader"] {
+    for name in ["writer", "site-s3", "apps/reader"] {
         all.push(json!(world.data(name).await?));
     }
     Ok(all)
