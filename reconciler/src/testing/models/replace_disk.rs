@@ -386,7 +386,11 @@ impl State {
             Event::Kubernetes => state.kubernetes(),
             Event::Revert => drop(state.annotations.remove(key::REPLACE_DISK_REQUEST)),
             Event::Release => drop(state.annotations.remove(key::OUT_OF_SERVICE)),
-            Event::Hold => drop(state.annotations.insert(key::OUT_OF_SERVICE, MEMBER.to_owned())),
+            // Admission refuses a hold beside a replacement of the identity, so the plugin withdraws that.
+            Event::Hold => {
+                state.annotations.remove(key::REPLACE_IDENTITY);
+                state.annotations.insert(key::OUT_OF_SERVICE, MEMBER.to_owned());
+            }
             Event::ResetPolicy => state.slots[1].is_retained[0] = false,
             Event::UseVolumes => state.is_used = true,
         }
