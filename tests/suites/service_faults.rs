@@ -470,7 +470,7 @@ async fn an_automatic_proof_waits_for_a_hold_follows_its_outage_and_starts_on_sc
     site.annotate(&bed, HOLD, Some(&name_on(&bed, &site, "kn-3").await?)).await?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", PROOF).await?;
     let held = redundancy(&bed, &site, "a proof that waits for the hold", |it| {
-        it["schedule"]["waitsFor"].as_str().is_some_and(|why| why.ends_with("is under maintenance"))
+        it["schedule"]["waitsFor"].as_str().is_some_and(|why| why.ends_with("is held out of service"))
     })
     .await?;
     assert_eq!(held["verification"]["startedAt"], first["verification"]["startedAt"]);
