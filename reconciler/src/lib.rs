@@ -11,6 +11,7 @@
 //! read     the GarageCluster, live                                controllers  `cluster/read.rs`
 //!          the other objects, from the caches                     load         and the identity of each Pod
 //!          Garage, through one trusted endpoint                   garage       the Admin API client
+//!          what the other sites report                            federation   only on a federated site
 //!          all of it, as data                                     observe      and the facts derived from it
 //!            |
 //! decide   what the site's members need                           site_plan    calls the next two in order
@@ -25,6 +26,7 @@
 //!          how a member leaves the site                           removal      `MemberRemoved`
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
+//!          which site has the turn, and which node is dialed      federation   `FederationReady`
 //!          which member is rebuilt next                           rebuild      `MembersRebuilt`
 //!          which step of a disk replacement comes next            replace_disk `DiskReplaced`
 //!            |
@@ -68,7 +70,7 @@ mod utilities;
 
 #[doc(hidden)]
 pub use operations::replace_disk;
-use operations::{conflicts, factor, proof_input, rebuild, removal, rpc_secret};
+use operations::{conflicts, factor, federation, proof_input, rebuild, removal, rpc_secret};
 pub use operations::{content, disruption, health, last_check, maintenance, proof, rollout};
 pub use read::{caches, load};
 pub use utilities::{admission, clock, lease, requeue};

@@ -32,7 +32,7 @@ mod table;
 mod verdict;
 mod wait;
 
-use operations::{cancel, content, factor, rebuild, removal, replace_disk, withdraw};
+use operations::{cancel, content, factor, federation, rebuild, removal, replace_disk, withdraw};
 
 use std::io::Write as _;
 use std::process::ExitCode;

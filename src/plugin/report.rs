@@ -69,6 +69,9 @@ pub struct Report {
     /// The current or last rolling rebuild, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<holdfast_crds::rebuild::MemberRebuild>,
+    /// What every site of its federation has reported, as in status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub federation: Option<holdfast_crds::federation::Federation>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
     /// The automatic metadata snapshots of each member that has reported them.
@@ -155,7 +158,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let own = nodes
         .iter()
         .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
-    let members: Vec<Member> = own.clone().map(member).collect();
+    let members: Vec<Member> = own.clone().filter(|node| node.spec.external.is_none()).map(member).collect();
     let disks = crate::content::disks(cluster, &own.clone().collect::<Vec<_>>());
     let operations = Stored::new(cluster, own.clone()).activities();
     let snapshots =
@@ -209,6 +212,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         service: maintenance,
         removal: cluster.removal().cloned(),
         rebuild: cluster.member_rebuild().cloned(),
+        federation: cluster.federation().cloned(),
         conditions,
         kept_volumes: Vec::new(),
         kept_volumes_error: None,

@@ -185,6 +185,7 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         out.push('\n');
         out.push_str(&node_table(&r.nodes, style, now));
     }
+    out.extend(r.federation.iter().map(|it| crate::federation::table(it, style, now)));
     out.push_str(&crate::content::text(r, style, now));
     out.push_str(&snapshots(r, style, now));
     out.push_str(&kept_volumes(r, style));

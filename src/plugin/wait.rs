@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
+use crate::federation::TurnRequest;
 use crate::freshness::Checker;
 use crate::refill::Refill;
 use crate::report::report;
@@ -56,6 +57,9 @@ pub async fn run(
             Some(checker) => Box::pin(checker.site_to_wait_for(&name)).await,
             None => Box::pin(api.site(&name)).await,
         };
+        if let Some(site) = site.as_ref().ok().filter(|_| matches!(options.goal, Goal::Next)) {
+            screen.say(watch.turn.renew(api, &name, &site.cluster).await);
+        }
         let end = poll(&mut watch, &mut screen, site, started.elapsed());
         let now = started.elapsed();
         if let Some(end) = end.or_else(|| watch.out_of_time(&api.full_name(&name), now)) {
@@ -88,7 +92,7 @@ fn poll(
             // An operator comes back after a reboot and updates the status, so a stale one is waited out.
             let verdict = match site.notices.iter().find(|notice| notice.is_stale()) {
                 Some(stale) => Verdict::Waiting(stale.message.clone()),
-                None => evaluate(&site, watch.options.goal),
+                None => watch.turn.check(&site.cluster, evaluate(&site, watch.options.goal)),
             };
             let redundancy = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
             if let Some(status) =
@@ -128,6 +132,7 @@ struct Watch {
     /// The message of the last poll.
     last: String,
     refill: Refill,
+    turn: TurnRequest,
 }
 
 impl Watch {
@@ -139,6 +144,7 @@ impl Watch {
             unavailable: false,
             last: String::new(),
             refill: Refill::default(),
+            turn: TurnRequest::default(),
         }
     }
 

@@ -523,6 +523,47 @@ tests:
               summary: The operation replace-disk of objects/site-a has made no progress for an hour.
               description: A member may be out of service. Run kubectl holdfast status, which says what the operation is waiting for.
 
+  - name: a site that keeps the turn, and federations that are not ready
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_federation_turn_timestamp_seconds{namespace="objects",cluster="site-a",holder="west"}
+        values: 0x130
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="FederationReady",status="False",reason="SplitLayout"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="FederationReady",status="False",reason="SiteUnreachable"}
+        values: 1x40
+      # Such a site works as it would without the others.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="FederationReady",status="False",reason="NotCoordinated"}
+        values: 1x40
+    alert_rule_test:
+      - { eval_time: 120m, alertname: GarageFederationTurnLong, exp_alerts: [] }
+      - eval_time: 127m
+        alertname: GarageFederationTurnLong
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, holder: west }
+            exp_annotations:
+              runbook: docs/src/federation.md#a-site-keeps-the-turn
+              summary: Site west has had the turn of the federation of objects/site-a for 2h 7m 0s.
+              description: No other site can drain a Node, restart a member or replace a disk. Run kubectl holdfast status on that site.
+      - { eval_time: 1m, alertname: GarageFederationConflict, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: GarageFederationConflict
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: FederationReady, status: "False", reason: SplitLayout }
+            exp_annotations:
+              runbook: docs/src/federation.md#the-layout-is-split
+              summary: "The federation of objects/site-a has a conflict: SplitLayout."
+              description: No site changes the layout until it is resolved. With a split layout, clients can get 404 for objects that exist.
+      - { eval_time: 29m, alertname: GarageFederationNotReady, exp_alerts: [] }
+      - eval_time: 31m
+        alertname: GarageFederationNotReady
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-b }
+            exp_annotations:
+              runbook: docs/src/federation.md#when-the-federation-is-not-ready
+              summary: The federation of objects/site-b has not been ready for 30 minutes.
+              description: The FederationReady condition names the site and the next step.
+
   - name: a rolling rebuild that stalls, and one that is paused
     interval: 1m
     input_series:

@@ -13,6 +13,9 @@
 - garage.rajsingh.info/replace-disk-node-is-off
 - garage.rajsingh.info/replace-disk-swapped
 - garage.rajsingh.info/change-rpc-secret
+- garage.rajsingh.info/request-turn
+- garage.rajsingh.info/skip-site
+- garage.rajsingh.info/unmanaged-nodes
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

@@ -195,6 +195,51 @@ spec:
               The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not finished a member for two hours.
             description: >-
               The StorageRolloutReady condition shows what the rollout is waiting for.
+        - alert: GarageFederationTurnLong
+          expr: >-
+            time() - garage_holdfast_federation_turn_timestamp_seconds > 7200
+          for: 5m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "federation.md#a-site-keeps-the-turn") | nindent 12 }}
+            summary: >-
+              Site {{ `{{ $labels.holder }}` }} has had the turn of the federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} for {{ `{{ $value | humanizeDuration }}` }}.
+            description: >-
+              No other site can drain a Node, restart a member or replace a disk. Run kubectl holdfast status on that site.
+        - alert: GarageFederationConflict
+          expr: >-
+            garage_holdfast_condition{type="FederationReady",reason=~"SplitLayout|TwoWriters"} == 1
+          for: 2m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "federation.md#the-layout-is-split") | nindent 12 }}
+            summary: >-
+              The federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has a conflict: {{ `{{ $labels.reason }}` }}.
+            description: >-
+              No site changes the layout until it is resolved. With a split layout, clients can get 404 for objects that exist.
+        - alert: GarageFederationNotReady
+          expr: >-
+            sum by (namespace, cluster) (garage_holdfast_condition{type="FederationReady",status!="True",reason!~"NotCoordinated|SplitLayout|TwoWriters"}) > 0
+          for: 30m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "federation.md#when-the-federation-is-not-ready") | nindent 12 }}
+            summary: >-
+              The federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been ready for 30 minutes.
+            description: >-
+              The FederationReady condition names the site and the next step.
         - alert: GarageSnapshotsFailing
           expr: >-
             garage_holdfast_member_snapshots_failing == 1

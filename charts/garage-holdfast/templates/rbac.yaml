@@ -154,9 +154,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, create, patch, delete]
+  # delete: the RPC Services of a publicEndpoint that was removed.
   - apiGroups: [""]
     resources: [services]
-    verbs: [list, watch, create, update]
+    verbs: [list, watch, create, update, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, update, delete]

@@ -158,7 +158,7 @@ fn v1alpha1_gets_every_change_at_once() {
 #[case(site_with("replicas: '${COUNT}'", "replication: {factor: 5}"), &["? placeholder"])]
 #[case(site_with("replicas: 1", "replication: {factor: '${FACTOR}'}"), &["? placeholder"])]
 #[case(site_with("replicas: 1", "layoutManagement: {siteRole: Follower}"), &[])]
-#[case(site_with("replicas: 1", "remoteClusters: [{name: b, zone: b, connection: {adminApiEndpoint: 'http://b'}}]"), &["blocker V40"])]
+#[case(site_with("replicas: 1", "remoteClusters: [{name: b, zone: b, connection: {adminApiEndpoint: 'http://b'}}]"), &[])]
 #[case(site_with("replicas: 1", "network: {bootstrapPeers: ['a@b:3901']}"), &["warning members"])]
 #[case(site_with("replicas: 2", "") + &node("objects/extra", "c", ""), &["? V27"])]
 #[case(site_with("replicas: 2", "") + &node("objects/site-storage-1", "c", ""), &["blocker members", "? V27"])]

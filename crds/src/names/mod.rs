@@ -100,6 +100,12 @@ pub mod annotation {
             REBUILD_RESUMED = "rebuild-resumed";
             /// A token: change the RPC secret.
             CHANGE_RPC_SECRET = "change-rpc-secret";
+            /// A token: ask the other sites of the federation for one turn.
+            REQUEST_TURN = "request-turn";
+            /// The codes of sites that are gone.
+            SKIP_SITE = "skip-site";
+            /// The identities of storage nodes that no site of the federation runs.
+            UNMANAGED_NODES = "unmanaged-nodes";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.

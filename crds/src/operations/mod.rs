@@ -2,6 +2,7 @@
 
 pub mod content;
 pub mod factor;
+pub mod federation;
 pub mod operation;
 pub mod rebuild;
 pub mod removal;

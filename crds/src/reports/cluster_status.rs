@@ -143,6 +143,9 @@ pub struct GarageClusterStatus {
     /// The current or last change of the RPC secret.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rpc_secret::read")]
     pub rpc_secret_change: Option<RpcSecretChange>,
+    /// The sites of the federation, and their turn. Set only on a federated site.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::federation::read")]
+    pub federation: Option<crate::federation::Federation>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,

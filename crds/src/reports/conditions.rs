@@ -206,6 +206,10 @@ reasons! {
         RequestIgnored,
         /// Garage accepts keys that the operator has created or adopted, and that no GarageKey manages.
         UnownedKeys,
+        /// The sites of a federation are connected, agree on their layout and take turns.
+        FederationReady,
+        /// Every site of a federation has a valid proof.
+        FederationVerified,
     }
 }
 
@@ -482,6 +486,8 @@ reasons! {
         Spent,
         /// Unknown: the Admin API or the API server did not respond.
         NotObserved,
+        /// False: the site waits for the turn of its federation.
+        WaitingForTurn,
     }
 }
 
@@ -532,6 +538,8 @@ reasons! {
         IdentityReappeared,
         /// False: the annotation came with the manifest that created the cluster, so it does nothing.
         Spent,
+        /// False: the site waits for the turn of its federation.
+        WaitingForTurn,
     }
 }
 
@@ -688,6 +696,10 @@ reasons! {
         CatchingUp,
         /// Unknown: the Admin API or the API server did not answer.
         NotObserved,
+        /// False: the site would allow a disruption, but nothing has asked for the federation's turn.
+        TurnNotRequested,
+        /// False: the site waits for the other sites of its federation.
+        WaitingForTurn,
     }
 }
 
@@ -742,6 +754,60 @@ reasons! {
         Incomplete,
         /// False: the token has no effect.
         Spent,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::FederationReady`]. Of several problems, the first in this order is the reason.
+    #[non_exhaustive]
+    FederationReason {
+        /// False: two sites have different layouts with one version.
+        SplitLayout,
+        /// False: several sites are the Writer.
+        TwoWriters,
+        /// False: a site has a layout of its own, so it is not connected.
+        UnrelatedLayout,
+        /// False: a site has another replication factor, so it is not connected.
+        FactorDiffers,
+        /// False: the spec, an annotation or an external GarageNode cannot be used.
+        ConfigurationInvalid,
+        /// False: two sites have one zone.
+        ZoneUsedTwice,
+        /// False: the address of a node reaches another one.
+        WrongIdentity,
+        /// False: a running node does not accept the connection.
+        HandshakeFailed,
+        /// False: a node of another site is not connected.
+        SiteUnreachable,
+        /// False: members wait for the Writer to give them roles.
+        AwaitingWriter,
+        /// False: another site's operator has stopped reporting.
+        SiteSilent,
+        /// False: there is no layout yet.
+        WaitingForLayout,
+        /// Unknown: the reports of the other sites could not be read.
+        NotObserved,
+        /// False: a storage node belongs to no site that reports.
+        NotCoordinated,
+        /// False: no site is the Writer.
+        NoWriter,
+        /// True.
+        Coordinated,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::FederationVerified`].
+    #[non_exhaustive]
+    FederationVerifiedReason {
+        /// True.
+        AllSitesVerified,
+        /// False: a site has no valid proof of the current layout.
+        SitesNotVerified,
+        /// False: every site that reports is verified, but no site runs some storage nodes.
+        UnmanagedNodes,
+        /// Unknown: a report is missing or old.
+        NotObserved,
     }
 }
 

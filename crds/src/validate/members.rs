@@ -7,19 +7,40 @@ use super::{Fact, Lookup, Member, Rule, claim_members};
 use crate::ids::{MemberName, MemberRef, Quoted};
 use crate::requests::ReplaceRequest;
 
-/// V8.
+/// V8, for a hold or a replacement. A federated site may have one once every site takes part.
 pub(super) fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
+    let next = "and not every site is known to take turns; see the condition FederationReady";
+    has_own_members(cluster, edit, (!cluster.coordinated).then_some(next))
+}
+
+/// V8, for a request that no federated site may make.
+pub(super) fn single_site(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
+    has_own_members(
+        cluster,
+        edit,
+        Some("where this is not possible; see 'What is not supported' in the manual"),
+    )
+}
+
+/// `if_federated` ends the refusal of a federated site. Without it, such a site is accepted.
+fn has_own_members(
+    cluster: &ClusterView<'_>,
+    edit: Edit<'_>,
+    if_federated: Option<&str>,
+) -> Result<(), Refused> {
+    let sign = [
+        (cluster.follower, "spec.layoutManagement.siteRole is Follower"),
+        (cluster.remote_clusters, "spec.remoteClusters is not empty"),
+        (cluster.other_sites, "status.redundancy.coordination shows storage roles of other sites"),
+    ];
     let fact = if cluster.connect_to {
         "spec.connectTo is set, so the storage belongs to another GarageCluster; set the annotation there"
+            .to_owned()
     } else if !cluster.storage {
-        "there is no storage tier; set the annotation on the GarageCluster that has the member"
-    } else if cluster.follower {
-        "spec.layoutManagement.siteRole is Follower, so the site is federated; see 'What is not supported' in the manual"
-    } else if cluster.remote_clusters {
-        "spec.remoteClusters is not empty, so the site is federated; see 'What is not supported' in the manual"
-    } else if cluster.other_sites {
-        "status.redundancy.coordination shows storage roles of other sites, so the site is federated; see 'What is not \
-         supported' in the manual"
+        "there is no storage tier; set the annotation on the GarageCluster that has the member".to_owned()
+    } else if let Some(((_, sign), next)) = sign.into_iter().find(|(is_shown, _)| *is_shown).zip(if_federated)
+    {
+        format!("{sign}, so the site is federated, {next}")
     } else {
         return Ok(());
     };

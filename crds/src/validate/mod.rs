@@ -191,7 +191,7 @@ impl Rule {
             Self::V5 => "a replacement must name the member's current identity",
             Self::V6 => "one hold at a time",
             Self::V7 => "a replacement in progress cannot be interrupted",
-            Self::V8 => "holds and replacements need a single site with its own storage tier",
+            Self::V8 => "holds and replacements need a storage tier, and a federation that is coordinated",
             Self::V9 => "the remaining nodes must keep the write quorum",
             Self::V10 => "a recovery pin changes only with an authorized replacement",
             Self::V11 => "a pinned member's identity changes only with an authorized replacement",

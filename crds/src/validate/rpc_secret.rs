@@ -2,7 +2,7 @@
 
 use super::about::Findings;
 use super::edit::Edit;
-use super::members::who_may;
+use super::members::single_site;
 use super::view::ClusterView;
 use super::{Rule, operations};
 use crate::ids::Quoted;
@@ -23,7 +23,7 @@ pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, edit: Edit<
         };
         return Ok(cluster.rpc_secret_token().map(used).map(warn).into_iter().collect());
     }
-    who_may(new, edit)?;
+    single_site(new, edit)?;
     Start::of(Kind::RpcSecret).may_be_requested(&operations::open(old, new, edit.key)).map_err(|why| {
         edit.about().refuse(Rule::V37, format_args!("{} cannot be set while {why}", edit.key))
     })?;

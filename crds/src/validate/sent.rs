@@ -220,6 +220,13 @@ struct ClusterStatus {
     /// A record of a later release must not block every update.
     factor_change: Option<Box<serde_json::Value>>,
     member_rebuild: Option<RebuildStatus>,
+    federation: Option<FederationStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FederationStatus {
+    coordinated: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -408,6 +415,7 @@ impl<'a> SentCluster<'a> {
             connect_to: spec.connect_to.is_some(),
             remote_clusters: spec.remote_clusters.is_some_and(|r| !r.is_empty()),
             other_sites: redundancy.coordination.is_some(),
+            coordinated: status.federation.is_some_and(|it| it.coordinated),
             follower: layout.site_role.is_some_and(|r| r.0 == "Follower"),
             verification: layout.redundancy_verification,
             factor: replication.factor.unwrap_or(3),

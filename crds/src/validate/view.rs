@@ -243,6 +243,8 @@ pub struct ClusterView<'a> {
     pub remote_clusters: bool,
     /// `status.redundancy.coordination` is there: the layout holds roles of other sites.
     pub other_sites: bool,
+    /// `status.federation.coordinated`.
+    pub coordinated: bool,
     /// `spec.layoutManagement.siteRole` is `Follower`.
     pub follower: bool,
     /// `spec.layoutManagement.redundancyVerification`.
@@ -305,6 +307,7 @@ impl Default for ClusterView<'_> {
             connect_to: false,
             remote_clusters: false,
             other_sites: false,
+            coordinated: false,
             follower: false,
             verification: None,
             factor: 3,

@@ -70,6 +70,7 @@ impl<'a> Members<'a> {
                 &mut step.actions,
                 problems,
             );
+            claims::endpoints::plan(site, view, &mut step.actions, problems);
         }
         let Some(ready) = secrets else { return };
         let mut current = objects::plan_shared(site, ready, view, &mut step.actions, problems);

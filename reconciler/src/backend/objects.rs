@@ -6,6 +6,7 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::ResourceExt as _;
 
 use super::claims;
+pub(crate) use super::claims::endpoints::not_cached as services_to_read;
 pub(crate) use super::claims::group::has_existing_claims;
 pub(crate) use super::claims::retention::{has_finalizer, on_deletion, remove_finalizer};
 pub(crate) use super::claims::users::{find as claims_in_use, unattended as unattended_claims};

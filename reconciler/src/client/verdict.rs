@@ -9,6 +9,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 
 use super::Site;
 use super::pending::proof_is_pending;
+use holdfast_crds::conditions::FederationVerifiedReason;
 
 /// The normal ends of a hold without a proof, and of a release with a new metadata disk.
 const EXPECTED: [OutOfServiceReason; 2] =
@@ -115,6 +116,14 @@ pub fn redundancy(site: &Site) -> Verdict {
         Some(c) if c.reason == "NotVerified" => Verdict::Nothing(words(c)),
         c => not_yet(site, c),
     }
+}
+
+/// F17: the wait for the proofs of the other sites; `None` if there is none to wait for.
+pub(crate) fn other_sites(site: &Site) -> Option<Verdict> {
+    let verified = condition(&site.cluster, ConditionType::FederationVerified)?;
+    let is_final =
+        verified.status == "True" || verified.reason == FederationVerifiedReason::UnmanagedNodes.as_str();
+    (!is_final).then(|| Verdict::Waiting(format!("waiting for the other sites: {}", verified.message)))
 }
 
 /// For a hold.

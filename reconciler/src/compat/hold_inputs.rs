@@ -135,6 +135,7 @@ fn convert(old: Facts) -> HoldFacts {
         other_identity: old.other_identity,
         other_serves: old.other_serves,
         evictions_blocked: Ok(()),
+        turn: Ok(()),
         has_clients: old.has_clients,
         namespace: old.namespace,
     }

@@ -91,6 +91,12 @@ impl Client {
         token.into_stored().ok_or(Error::Malformed)
     }
 
+    /// `UpdateAdminToken`.
+    pub(crate) async fn change_in_ledger(&self, token: &str, entry: &Entry) -> Result<(), Error> {
+        let body = json!({ "name": entry.to_string() });
+        self.post(&with_id("UpdateAdminToken", token), Some(&body)).await.map(|_| ())
+    }
+
     /// `DeleteAdminToken`.
     pub(crate) async fn remove_from_ledger(&self, token: &str) -> Result<(), Error> {
         self.post(&with_id("DeleteAdminToken", token), None::<&()>).await.map(|_| ())

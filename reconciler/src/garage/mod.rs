@@ -27,10 +27,10 @@ pub use answers::{
     LayoutParameters, NodeState, Partition, RepairKind, Requests, Role, Silence, StagedChange, Tracker,
     Worker, WorkerState, ZoneRedundancy, same_role,
 };
-pub(crate) use client::Snapshot;
 pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
 };
+pub(crate) use client::{Dialed, Snapshot};
 pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, TlsError, silence_phrase};
 pub(crate) use known::are_known_workers;

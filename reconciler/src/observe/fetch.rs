@@ -137,6 +137,7 @@ pub async fn observe_garage(
                 worker_variables: BTreeMap::new(),
                 databases,
                 oldest_bucket,
+                other_sites: super::OtherSites::NONE,
                 calls: 0,
             }
         }

@@ -48,11 +48,18 @@ pub struct GarageView {
     pub databases: BTreeMap<NodeId, Database>,
     /// When the oldest bucket was created. It is read only where it can explain the usage of a disk (O22).
     pub oldest_bucket: Option<Time>,
+    /// What the reports of the other sites mean for this one.
+    pub other_sites: super::OtherSites,
     /// The number of Admin API calls in this reconcile. It does not grow with the number of nodes.
     pub calls: u32,
 }
 
 impl GarageView {
+    /// Those of these nodes whose own views this site must read.
+    pub(crate) fn viewers(&self, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
+        nodes.into_iter().filter(|id| !self.other_sites.nodes.contains(id)).collect()
+    }
+
     /// The view of a reconcile that could not query Garage.
     pub const fn not_observed(why: NotObserved) -> Self {
         Self {
@@ -70,6 +77,7 @@ impl GarageView {
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             oldest_bucket: None,
+            other_sites: super::OtherSites::NONE,
             calls: 0,
         }
     }

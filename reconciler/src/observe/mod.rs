@@ -9,6 +9,7 @@ pub mod fetch;
 pub mod garage;
 pub mod kubernetes;
 pub mod locality;
+mod other_sites;
 pub(crate) mod peers;
 
 pub use crate::compat::items::judge;
@@ -20,6 +21,7 @@ pub use garage::{
 };
 pub use kubernetes::KubernetesView;
 pub use locality::Locality;
+pub use other_sites::OtherSites;
 
 /// Everything that one reconcile observed.
 #[derive(Debug, Clone)]

@@ -4,6 +4,7 @@ pub(crate) mod conflicts;
 pub mod content;
 pub mod disruption;
 pub(crate) mod factor;
+pub(crate) mod federation;
 pub mod health;
 pub mod last_check;
 pub mod maintenance;

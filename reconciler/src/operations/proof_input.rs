@@ -18,10 +18,12 @@ use kube::ResourceExt as _;
 use crate::conflicts::{active_hold, activities, blocking_proof};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
-use crate::proof::{Busy, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::proof::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
 use crate::site::recovery::Unaccounted;
 use crate::site::{self, pods};
+use holdfast_crds::federation::PROOF_SECONDS;
+use holdfast_crds::status::{Phase, Trigger};
 
 /// What the proof needs to know of this cluster.
 pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
@@ -38,7 +40,8 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             Some(spec::SiteRole::Writer) => SiteRole::Writer,
             Some(spec::SiteRole::Follower) => SiteRole::Follower,
         },
-        remote_clusters: !spec.remote_clusters.is_empty(),
+        remote_clusters: !spec.remote_clusters.is_empty()
+            || cluster.federation().is_some_and(|it| !it.others.is_empty()),
         on_topology_change: spec.verifies_on_topology_change(),
         schedule: (spec.layout_management.as_ref())
             .and_then(|layout| layout.redundancy_verification.as_ref())
@@ -51,7 +54,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .map(|token| token.to_string()),
         needed_since: (cluster.removal_under_way().and_then(Removal::needed_proof))
             .or_else(|| cluster.factor_change()?.needed_proof()),
-        due: None,
+        due: needed_by_another_site(cluster),
         leaving: cluster
             .removal()
             .filter(|it| {
@@ -92,6 +95,23 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
         alone: false,
         condition: previous(cluster),
     }
+}
+
+/// F17: the proof that the disk replacement of another site waits for, unless this site has a recent one or is running one.
+fn needed_by_another_site(cluster: &GarageCluster) -> Option<Due> {
+    let since = cluster.federation()?.others.iter().filter_map(|site| site.needs_proofs_since).max()?;
+    let verification = cluster.status.as_ref()?.redundancy.as_ref()?.verification.as_ref()?;
+    let since = match verification.phase {
+        // A proof that was started for it may have become invalid since.
+        Phase::Idle => verification.phase_started_at.map_or(since, |at| at.max(since)),
+        Phase::Verified
+            if verification.verified_at.is_some_and(|at| since.seconds_since(at) > PROOF_SECONDS) =>
+        {
+            since
+        }
+        _ => return None,
+    };
+    Some(Due { since, trigger: Trigger::Requested })
 }
 
 /// The operation that goes first (P50). Requests are read from the objects, because the status shows them a reconcile later.

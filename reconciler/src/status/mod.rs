@@ -35,7 +35,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 12] = [
+const RECORDS: [&str; 13] = [
+    "federation",
     "rpcSecretChange",
     "keptVolumes",
     "factorChange",

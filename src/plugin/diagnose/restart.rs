@@ -1,7 +1,7 @@
 //! `restart`: requests a rollout that restarts every member (N140).
 
 use clap::Args;
-use holdfast_crds::conditions::{ConditionType, RolloutReason};
+use holdfast_crds::conditions::{ConditionType, DisruptionReason, RolloutReason};
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
 use holdfast_crds::requests::RestartRequest;
 use holdfast_crds::rollout::MemberRollout;
@@ -104,8 +104,8 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
     );
     if site.cluster.spec.is_suspended() {
         plan.warnings.push("no member restarts until you unset spec.maintenance.suspended".to_owned());
-    } else if let Some(blocked) =
-        condition(&site.cluster, ConditionType::DisruptionAllowed).filter(|it| it.status != "True")
+    } else if let Some(blocked) = condition(&site.cluster, ConditionType::DisruptionAllowed)
+        .filter(|it| it.status != "True" && it.reason != DisruptionReason::TurnNotRequested.as_str())
     {
         plan.warnings
             .push(format!("no running member restarts until DisruptionAllowed is True: {}", blocked.message));

@@ -123,7 +123,7 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
     } else {
         format!(
             "members {}, claims {}, layout version {}",
-            nodes.len(),
+            nodes.iter().filter(|it| it["spec"]["external"].is_null()).count(),
             claims.len(),
             cluster["status"]["layoutVersion"]
         )
@@ -152,6 +152,14 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
         found.warnings.push(format!(
             "{site}: spec.layoutManagement.autoApply is false, which garage-operator stores by default. This operator then leaves \
              the roles of new members to you; set it to true to have them assigned"
+        ));
+    }
+    let has_external_nodes = nodes.iter().any(|it| !it["spec"]["external"].is_null());
+    if (has_external_nodes || !typed.spec.remote_clusters.is_empty()) && typed.spec.site_role().is_none() {
+        found.warnings.push(format!(
+            "{site}: it is federated, and has no spec.layoutManagement.siteRole. This operator then keeps it connected, but changes \
+             no layout and starts no proof. Set the roles when no site runs garage-operator any more; see 'Move a federation from \
+             garage-operator' in the manual"
         ));
     }
     if let Some(secret) = inventory.token_secrets.iter().find(|it| belongs_to(it, cluster)) {

@@ -659,3 +659,24 @@ fn conditions_that_outlived_this_operator_are_removed_and_those_of_garage_operat
     });
     assert_eq!(verdict, Verdict::Complete, "{text}");
 }
+
+#[test]
+fn a_federated_site_may_move_and_is_told_when_to_set_its_role() {
+    let (verdict, text) = checked(|it| {
+        let connection = json!({"adminApiEndpoint": "http://west.example:3903", "storageRpcEndpointTemplate": "west-{ordinal}.example:3901"});
+        it.clusters[0]["spec"]["remoteClusters"] =
+            json!([{"name": "west", "zone": "west", "connection": connection}]);
+        it.clusters[0]["spec"]["publicEndpoint"] =
+            json!({"type": "LoadBalancer", "loadBalancer": {"perNode": true}});
+        let mut external = it.nodes[0].clone();
+        external["metadata"]["name"] = json!("nas");
+        external["spec"] = json!({"clusterRef": {"name": "garage"}, "nodeId": "cd".repeat(32), "zone": "west", "capacity": "1Ti",
+            "external": {"address": "west.example"}});
+        it.nodes.push(external);
+    });
+    assert_eq!(verdict, Verdict::Ready, "{text}");
+    assert!(
+        text.contains("members 1,") && text.contains("Set the roles when no site runs garage-operator"),
+        "{text}"
+    );
+}

@@ -3,6 +3,7 @@
 pub mod cancel;
 pub mod content;
 pub mod factor;
+pub mod federation;
 pub mod rebuild;
 pub mod removal;
 pub mod replace_disk;

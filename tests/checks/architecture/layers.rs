@@ -29,6 +29,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "replace_disk",
             "buckets",
             "rpc_secret",
+            "federation",
         ],
     ),
     ("controllers", &["controllers"]),

@@ -480,6 +480,8 @@ const NOT_SEEN: &[(&str, &str, &str)] = &[
     ("", "persistentvolumes", "list"),
     ("storage.k8s.io", "storageclasses", "list"),
     ("apps", "daemonsets", "get"),
+    // The Service of a member that is gone, with `publicEndpoint`; the suite `federation_turns` has one.
+    ("", "services", "delete"),
     // The authority is renewed after years; the suite `admission` makes it happen.
     ("", "secrets", "update"),
     // A Pod that was made from an older template, or came while a held member's label was back, and never ran.

@@ -2051,6 +2051,37 @@ spec:
               factorMigration:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              federation:
+                properties:
+                  closedSince:
+                    format: date-time
+                    type: string
+                  coordinated:
+                    type: boolean
+                  forWriter:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  others:
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  own:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  requestedTurn:
+                    properties:
+                      grantedAt:
+                        format: date-time
+                        type: string
+                      spent:
+                        type: boolean
+                      token:
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               gatewayReadyReplicas:
                 format: int32
                 type: integer
@@ -7522,6 +7553,47 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               factorMigration:
                 description: Another operator's factor migration. This operator only reads it.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              federation:
+                description: The sites of the federation, and their turn. Set only on a federated site.
+                properties:
+                  closedSince:
+                    description: Since when this site has allowed no disruption. Unset while it may allow one.
+                    format: date-time
+                    type: string
+                  coordinated:
+                    description: Whether every storage node belongs to a site that reports, or is listed in `unmanaged-nodes`.
+                    type: boolean
+                  forWriter:
+                    description: A List of the external GarageNodes that the Writer needs for the members of this site.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  others:
+                    description: The last report of each other site.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  own:
+                    description: What this site reports to the others.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  requestedTurn:
+                    description: What became of the value of `request-turn`.
+                    properties:
+                      grantedAt:
+                        description: When `DisruptionAllowed` became True for it.
+                        format: date-time
+                        type: string
+                      spent:
+                        description: Whether its turn is over.
+                        type: boolean
+                      token:
+                        description: The value of the annotation.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gatewayReadyReplicas:

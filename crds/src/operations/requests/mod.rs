@@ -100,6 +100,12 @@ pub enum InvalidRequest {
         /// The new factor.
         to: u8,
     },
+    /// Not the code of a site.
+    #[error("{} is not the code of a site: copy one, such as site-0123456789ab, from the condition FederationReady", Quoted(.value))]
+    NotASiteCode {
+        /// The word as written.
+        value: String,
+    },
 }
 
 const HOLD_FORM: &str = "pool/kubernetes-node (or garage-node for a member on claims)";

@@ -330,6 +330,35 @@ requests! {
             "GarageCluster. A new value requests a new RPC secret, with a restart of all members at once. Afterwards the value has no effect. Removing it cancels a change that has not begun. An empty value is ignored.",
         )
     },
+    /// `request-turn`.
+    RequestTurn => RequestSpec {
+        check: Some(|value| RequestToken::parse(value).map(drop)),
+        ..RequestSpec::new(
+            key::REQUEST_TURN,
+            "any token of at most 253 characters, or `always`",
+            "GarageCluster of a federated site. A new value asks for one turn, during which `DisruptionAllowed` is True. An unused turn ends after 15 minutes, or when you remove the annotation. `always` asks again after each turn.",
+        )
+    },
+    /// `skip-site`.
+    SkipSite => RequestSpec {
+        check: Some(|value| crate::federation::skipped_sites(value).map(drop)),
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::SKIP_SITE,
+            "codes from the message of `FederationReady`, separated by commas",
+            "GarageCluster of any site of a federation. Ends the turn of a site that is gone, and stops waiting for its vote. A code has no effect once that site reports again.",
+        )
+    },
+    /// `unmanaged-nodes`.
+    UnmanagedNodes => RequestSpec {
+        check: Some(|value| crate::federation::unmanaged_nodes(value).map(drop)),
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::UNMANAGED_NODES,
+            "identities (64 hex characters), separated by commas",
+            "GarageCluster of any site of a federation. Acknowledges storage nodes that take no turns, such as a NAS. Nothing guards against their maintenance, and no proof covers them.",
+        )
+    },
 }
 
 requests! {

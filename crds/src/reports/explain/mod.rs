@@ -148,6 +148,12 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::MembersRebuilt => {
             "The state of the rolling rebuild that `rebuild` requests. The condition is present while that annotation is set, or while the site is partly rebuilt. It never affects `Ready`."
         }
+        ConditionType::FederationReady => {
+            "Whether the sites of a federation are connected, agree on their layout and take turns. Its message says which site has the turn. It never affects `Ready`."
+        }
+        ConditionType::FederationVerified => {
+            "Whether every site of the federation has a valid proof of the current layout. It never affects `Ready`."
+        }
         ConditionType::RpcSecretChanged => {
             "The state of the change that `change-rpc-secret` requests. Its message names the token."
         }
@@ -217,7 +223,7 @@ table! {
             "Nothing. You can now hold one member for maintenance.";
         VerifiedLocal True Good
             "A proof of this site's storage nodes completed. It did not check the data on other sites."
-            "Nothing on this site. Request a proof on each other site, because no site reports on the whole federation.";
+            "Nothing on this site. FederationVerified says whether the other sites need a proof.";
         NotVerified Unknown Act
             "There is no valid proof. Either none was requested, or a change or an outage invalidated it. The message says which."
             "Request one with `kubectl holdfast verify CLUSTER`, or set the annotation that the message names. If a member is down or broken, fix that first: see NodeLocalPoolsReady.";
@@ -283,6 +289,9 @@ table! {
         NotObserved Unknown Act
             "Garage's Admin API or the API server did not respond, so it is unknown whether the disk is safe to touch."
             "Do not touch the disk. Fix the component that the message names. The condition then updates automatically.";
+        WaitingForTurn False Waiting
+            "The site is federated, and waits until the other sites have given it the turn."
+            "Wait. If the site in the message is gone, see FederationReady.";
     }
     NodeLocalIdentityReplaced {
         Replaced True Good
@@ -351,6 +360,9 @@ table! {
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. Nothing is replaced."
             "Remove the annotation with `kubectl holdfast withdraw CLUSTER node-local-replace-identity`, and from the manifest in Git. If a disk has been wiped since then, request the replacement again.";
+        WaitingForTurn False Waiting
+            "The site is federated, and waits until the other sites have given it the turn."
+            "Wait. If the site in the message is gone, see FederationReady.";
     }
     NodeLocalPoolsReady {
         Converged True Good
@@ -659,6 +671,12 @@ table! {
         NotObserved Unknown Waiting
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
+        TurnNotRequested False Good
+            "Every node has caught up, but this site is federated, and nothing has asked for the turn."
+            "Nothing. Before a reboot, drain the Node, run `kubectl holdfast wait --for next`, or set request-turn.";
+        WaitingForTurn False Waiting
+            "Another site has the turn, has not caught up, or has not voted yet."
+            "Wait. If the site in the message is gone, see FederationReady.";
     }
     MembersRebuilt {
         Completed True Good
@@ -688,6 +706,70 @@ table! {
         Spent False Good
             "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec."
             "Nothing.";
+    }
+    FederationReady {
+        SplitLayout False Act
+            "Two sites have different layouts with the same version, so clients can get a wrong 404. No operator changes the layout or takes a member down."
+            "Keep all nodes running, and follow 'The layout is split' in the manual.";
+        TwoWriters False Act
+            "Several sites have the role Writer, and could split the layout. No operator changes the layout."
+            "Set spec.layoutManagement.siteRole to Follower on all sites but one.";
+        UnrelatedLayout False Act
+            "Another site has a layout that shares no node with this one. Connecting them would discard one of the layouts, so the operator does not."
+            "Correct the adminApiEndpoint, or see 'Two sites that each have a layout' in the manual.";
+        FactorDiffers False Act
+            "Another site has a different replication factor. Connecting them would make the nodes with the lower one exit, so the operator does not."
+            "Create the new site again with the factor of the federation.";
+        ConfigurationInvalid False Act
+            "An entry of spec.remoteClusters, an external GarageNode or an annotation cannot be used."
+            "Correct what the message names.";
+        ZoneUsedTwice False Act
+            "Two sites use one zone, so Garage may keep several copies in one site, and the sites may not dial each other."
+            "Give each site its own spec.zone.";
+        WrongIdentity False Act
+            "The address of a node reaches another node."
+            "Give each node an address of its own. After a disk was replaced, finish that replacement.";
+        HandshakeFailed False Act
+            "A node of another site runs, but ends the connection. It has another RPC secret, or the address reaches another node."
+            "Compare the Secrets in spec.network.rpcSecretRef of both sites, and check the address.";
+        SiteUnreachable False Waiting
+            "A node of another site is not connected. The operator keeps dialing it, and removes no role."
+            "Check that site, and the addresses in the message.";
+        AwaitingWriter False Act
+            "Members of this site have no role, which only the Writer can give them."
+            "Apply the objects in the message in the namespace of the Writer.";
+        SiteSilent False Act
+            "Another site has not reported for 15 minutes. No site gets the turn without its vote."
+            "Start that site's operator, or end its suspension. If the site is gone, set skip-site as the message says.";
+        WaitingForLayout False Waiting
+            "The federation has no layout yet."
+            "See NodeLocalPoolsReady on the Writer.";
+        NotObserved Unknown Waiting
+            "The reports of the other sites could not be read from Garage."
+            "Check the Garage Pods and their connections to the other sites.";
+        NotCoordinated False Waiting
+            "A storage node belongs to no site that reports. Holds are refused. Unless the sites have taken turns before, each may allow a disruption at the same time."
+            "Run this release on every site. List nodes that no site runs, such as a NAS, in the annotation unmanaged-nodes.";
+        NoWriter False Act
+            "No site has the role Writer, so no role is assigned and no identity is replaced."
+            "Set spec.layoutManagement.siteRole: Writer on exactly one site, Follower on all others.";
+        Coordinated True Good
+            "The sites are connected, and only the one that has the turn takes a member down."
+            "Nothing.";
+    }
+    FederationVerified {
+        AllSitesVerified True Good
+            "Every storage node of the layout is covered by a valid proof of its site."
+            "Nothing.";
+        SitesNotVerified False Waiting
+            "A site has no valid proof of the current layout."
+            "Run `kubectl holdfast verify` on each site in the message, unless a proof is running there.";
+        UnmanagedNodes False Waiting
+            "Every site that reports is verified, but no proof covers the storage nodes in the message."
+            "Keep the old disk after a replacement, until you have verified those nodes by other means.";
+        NotObserved Unknown Waiting
+            "The report of a site is missing or more than 15 minutes old."
+            "See FederationReady.";
     }
     RpcSecretChanged {
         Completed True Good
@@ -897,10 +979,11 @@ mod tests {
         InUseReason, LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason, UnownedKeysReason,
     };
     use crate::conditions::{
-        AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FullyReplicatedReason,
-        IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
-        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason,
-        RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
+        AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
+        FederationVerifiedReason, FullyReplicatedReason, IdentityReplacedReason, MonitoringReason,
+        NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason,
+        RebuildReason, RemovalReason, ReplaceDiskReason, RolloutReason, RpcSecretReason, StatusPrunedReason,
+        UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -938,6 +1021,8 @@ mod tests {
             MembersRebuilt: RebuildReason;
             DiskReplaced: ReplaceDiskReason;
             RpcSecretChanged: RpcSecretReason;
+            FederationReady: FederationReason;
+            FederationVerified: FederationVerifiedReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
             ReplicationFactorRaised: FactorReason;

@@ -64,6 +64,19 @@ fn has_default_group(object: &Value) -> bool {
         && of_tier.or_else(|| spec["layoutPolicy"].as_str()) != Some("Manual")
 }
 
+fn has_other_type(object: &Value) -> bool {
+    matches!(object["spec"]["publicEndpoint"]["type"].as_str(), Some("ExternalIP" | "Headless"))
+}
+
+/// Whether several members of the default group have no address of their own.
+fn shares_an_address(object: &Value) -> bool {
+    let (storage, endpoint) = (&object["spec"]["storage"], &object["spec"]["publicEndpoint"]);
+    has_default_group(object)
+        && storage["replicas"] != 1
+        && storage["rpcPublicAddr"].as_str().is_none_or(str::is_empty)
+        && !(endpoint["type"] == "LoadBalancer" && endpoint["loadBalancer"]["perNode"] == true)
+}
+
 fn has_pools(object: &Value) -> bool {
     object["spec"]["storage"]["nodeLocalPools"].as_array().is_some_and(|pools| !pools.is_empty())
 }
@@ -112,8 +125,7 @@ const EMPTY_DIR: &str =
 const CLAIM_TEMPLATE: &str = "claims are created without it; use the other fields of the volume";
 const ATTRIBUTES_CLASS: &str =
     "existing claims keep their class, and new claims get none; set it on the claims";
-const PUBLIC_ENDPOINT: &str = "the operator creates no RPC Service and advertises no address for it; create the Service and set the \
-                               member's RPC address yourself";
+const PUBLIC_ENDPOINT: &str = "no member advertises this endpoint; use the type LoadBalancer, with perNode if there are several members";
 const OTHER_KUBERNETES: &str = "the operator works only in its own Kubernetes cluster; remove the field";
 const JOURNALD: &str =
     "Garage exits without the journal's socket, which its Pod does not have; remove the field";
@@ -196,7 +208,11 @@ pub static CLUSTER: &[Row] = &[
     ),
     run(&["security"], &["allowInsecureSecretPermissions", "allowPunycode"]),
     run(&["logging"], &["level", "syslog"]),
-    remark(&["remoteClusters[]"], &["name", "zone"], "They only mark the site as federated."),
+    remark(&["remoteClusters[]"], &["name", "zone"], "Roles are not imported: declare them as external GarageNodes."),
+    run(
+        &["remoteClusters[].connection"],
+        &["adminApiEndpoint", "adminTokenSecretRef", "storageRpcEndpointTemplate", "gatewayRpcEndpointTemplate"],
+    ),
     remark(&["layoutManagement"], &["autoApply"], "With `false`, you assign the role of every new member yourself."),
     run(&["layoutManagement"], &["siteRole"]),
     run(&["layoutManagement.redundancyVerification"], &["onTopologyChange", "interval", "schedule", "timeZone", "afterOutage"]),
@@ -213,19 +229,15 @@ pub static CLUSTER: &[Row] = &[
         "the operator does not create, update or reconnect gateways; send clients to the storage members, or run gateways yourself",
     )
     .only_if(has_gateways),
-    breaks(
-        &["remoteClusters[]"],
-        &["connection"],
-        Any,
-        "the operator does not connect sites or import their roles; use spec.network.bootstrapPeers and assign those roles yourself",
-    ),
-    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT),
+    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT)
+        .when("for ExternalIP, Headless, or one address for several members", |it| has_other_type(it) || shares_an_address(it)),
     breaks(
         &["network"],
         &["rpcPublicAddr"],
         Any,
-        "members do not advertise this address; use spec.storage.rpcPublicAddr, or a pool's network.rpcPublicAddrTemplate",
-    ),
+        "several members cannot share one address, so none advertises it; use spec.storage.rpcPublicAddr with {ordinal}",
+    )
+    .when("for several members", shares_an_address),
     breaks(TOP, &["connectTo"], Present, "together with spec.storage, it makes the operator run no member; remove one of the two")
         .when("with `spec.storage`", has_storage),
     breaks(
@@ -314,14 +326,19 @@ pub static NODE: &[Row] = &[
         Any,
         "the operator does not create, update or reconnect this gateway; run it yourself",
     ),
-    breaks(
-        TOP,
+    remark(
         &["external"],
-        Present,
-        "the operator does not connect this node or assign its role; use the cluster's spec.network.bootstrapPeers and assign the role \
-         yourself",
+        &["address", "port"],
+        "Only the Writer gives the node its role. Deleting the object removes none.",
     ),
-    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT),
+    ignored(
+        &["external"],
+        &["remoteClusterRef"],
+        Any,
+        "the operator finds the node's site by its zone; remove the field",
+    ),
+    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT)
+        .when("for ExternalIP and Headless", has_other_type),
     breaks(
         &["clusterRef"],
         &["namespace"],

@@ -134,7 +134,10 @@ fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
     let remote = json!({"name": "b", "zone": "b", "connection": {"adminApiEndpoint": "http://b:3903"}});
     for (more, expected) in [
         (json!({"gateway": {}}), "spec.gateway!"),
-        (json!({"remoteClusters": [remote, remote]}), "spec.remoteClusters[0].connection!"),
+        (
+            json!({"remoteClusters": [remote], "network": {"rpcPublicAddr": "a:3901"}}),
+            "spec.network.rpcPublicAddr!",
+        ),
         (json!({"publicEndpoint": {"type": "NodePort"}}), "spec.publicEndpoint!"),
         (json!({"admin": {"bindPort": 3903}}), "spec.admin.adminTokenSecretRef!"),
         (json!({"storage": {"data": {"type": "EmptyDir"}}}), "spec.storage.data.type: EmptyDir!"),
@@ -168,7 +171,10 @@ fn what_a_node_does_not_get_is_named() {
     };
     assert!(node(json!({"storage": {"data": {"existingClaim": "data"}}})).is_empty());
     assert_eq!(node(json!({"gateway": true, "storage": {"data": {"type": "EmptyDir"}}})), ["spec.gateway!"]);
-    assert_eq!(node(json!({"external": {"address": "b"}})), ["spec.external!"]);
+    assert_eq!(
+        node(json!({"external": {"address": "b", "remoteClusterRef": {"name": "b"}}})),
+        ["spec.external.remoteClusterRef"]
+    );
     assert_eq!(
         node(json!({"clusterRef": {"name": "garage", "namespace": "b"}})),
         ["spec.clusterRef.namespace!"]

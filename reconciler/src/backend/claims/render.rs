@@ -32,7 +32,7 @@ pub(super) fn configuration(
             None => input.after_consistency_mode.push((key, value.clone())),
         }
     }
-    if let Some(address) = &member.public_address {
+    if let Some(address) = &member.advertised_address {
         input.after_rpc_secret_file.insert(0, ("rpc_public_addr", quoted(address)));
     }
     let paths: Vec<(&str, Option<u64>)> =

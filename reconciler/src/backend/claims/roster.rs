@@ -122,6 +122,7 @@ fn describe<'a>(
         role: role(site, spec, node),
         capacity: spec.capacity.unwrap_or(0),
         public_address: spec.public_address.clone(),
+        advertised_address: spec.advertised_address.clone(),
         image: &spec.image,
         withheld_image: spec.withheld_image.as_deref(),
         mounts: spec.mounts(),
@@ -219,7 +220,10 @@ fn without_garage_node(
             || records.values().any(|record| record.is_deleted() && record.node_id() == Some(id))
     };
     // F7: a node that runs elsewhere belongs to another site, whatever its tags say.
-    let is_remote = |id: NodeId| site.is_federated && crate::observe::evaluate::is_up(core, id);
+    let is_remote = |id: NodeId| {
+        site.is_federated && crate::observe::evaluate::is_up(core, id)
+            || input.observation.garage.other_sites.nodes.contains(&id)
+    };
     let unclaimed: Vec<(&NodeId, &Role)> =
         core.layout.roles.iter().filter(|(id, _)| !is_claimed(**id) && !is_remote(**id)).collect();
     if unclaimed.is_empty() {

@@ -10,11 +10,11 @@ use holdfast_crds::{destructive, extras};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
+use super::endpoints::{self, Address};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Launch, OnClaims, PodTemplate, Settings, Site};
 use crate::site::desired::spec;
 use crate::site::desired::toml::quoted;
-use crate::site::members::identity;
 use crate::site::problem::Problem;
 
 /// Keys of a GarageNode's `storage` that override a line of garage.toml.
@@ -36,14 +36,19 @@ pub(crate) fn read(
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let members =
         nodes.filter_map(|node| Some((node.member().filter(|it| it.garage_node().is_some())?, node)));
-    members.map(|(member_name, node)| member(site, tier, settings, member_name, node, problems)).collect()
+    let mut addresses = endpoints::addresses(site, view);
+    let describe = |(member_name, node): (MemberName, &std::sync::Arc<GarageNode>)| {
+        let address = addresses.remove(&node.name_any()).unwrap_or(Address::None);
+        member(site, tier, settings, (member_name, address), node, problems)
+    };
+    members.map(describe).collect()
 }
 
 fn member(
     site: &Site,
     tier: &StorageTier,
     settings: &Settings,
-    member: MemberName,
+    (member, address): (MemberName, Address),
     node: &GarageNode,
     problems: &mut Vec<Problem>,
 ) -> OnClaims {
@@ -55,8 +60,17 @@ fn member(
             problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
         });
     let volumes = volumes.ok();
-    let address = own.network.as_ref().and_then(|network| network.rpc_public_addr.clone());
-    let public_address = address.filter(|it| !it.is_empty()).map(|it| identity::with_port(site, it));
+    let (public_address, advertised_address, pending_service) = match address {
+        Address::None => (None, None, None),
+        Address::Own(address) => (Some(address.clone()), Some(address), None),
+        Address::OfSite(address) => (None, Some(address), None),
+        Address::Pending(service) => (None, None, Some(service)),
+    };
+    problems.extend(pending_service.iter().map(|service| {
+        let message =
+            format!("{member} waits until Service {service} has an address; check its load balancer");
+        Problem::new(PoolsReason::WaitingForMembers, message)
+    }));
     let mut own_settings = own_settings(own.storage.as_ref());
     if let Some(why) = keep_snapshots_apart(site, volumes.as_ref(), &mut own_settings) {
         let message = format!("the operator does not apply this setting to {member}: {why}");
@@ -78,6 +92,7 @@ fn member(
             .any(|it| it.uid == site.id.uid && it.controller == Some(true)),
         has_own_config: own.network.is_some()
             || own.public_endpoint.is_some()
+            || public_address.is_some()
             || own.logging.is_some()
             || !own_settings.is_empty()
             || volumes.as_ref().is_some_and(Volumes::has_paths),
@@ -87,6 +102,8 @@ fn member(
         zone_from: own.zone_from.as_ref().map(|from| from.node_label.clone()),
         tags: own.tags.clone(),
         public_address,
+        advertised_address,
+        pending_service,
         own_settings,
         template: template(tier, own, &pod),
         node_selector: pod.node_selector,

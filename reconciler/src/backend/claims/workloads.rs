@@ -124,6 +124,11 @@ impl Planner<'_> {
             config: &config,
             secrets: &self.ready.mounted,
         };
+        // Garage reads its address only when it starts. A member with data does not wait for one.
+        if spec.pending_service.is_some() && (found.is_some() || !has_data) {
+            step.actions.extend(found.filter(|set| starts && switch::replicas(set) != RUNNING).map(start));
+            return false;
+        }
         let Some(found) = found else {
             // A Pod that an earlier StatefulSet left running would be stopped by one without replicas.
             let replicas = if starts || member.pod.is_some() && !member.held { RUNNING } else { 0 };

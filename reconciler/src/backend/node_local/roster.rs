@@ -61,6 +61,7 @@ pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> 
         role: records::desired(site, member)
             .ok_or_else(|| identity::lacks_zone(member_name.node.as_str(), site.zone_from.as_deref())),
         public_address: records::public_address(site, member),
+        advertised_address: records::public_address(site, member),
         ..as_it_runs(member)
     }
 }
@@ -84,6 +85,7 @@ pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
         role: Err(String::new()),
         capacity: pool.capacity,
         public_address: None,
+        advertised_address: None,
         image: &pool.image,
         withheld_image: pool.withheld_image.as_deref(),
         mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),

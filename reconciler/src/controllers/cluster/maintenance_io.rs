@@ -122,8 +122,8 @@ pub(super) async fn act(
     step: &ServiceStep,
     clients: &Clients<Endpoints>,
 ) -> Result<bool, Error> {
-    // R7: the cluster's memory is locked for the whole reconcile, so only one task of this process changes its layout. A
-    // layout that several GarageClusters share is federated, and admission rejects maintenance there.
+    // R7: the cluster's memory is locked for the whole reconcile, so only one task of this process changes its layout. Of
+    // several GarageClusters that share a layout, only the Writer has such actions (F16).
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
     let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(false) };
     if !live.has_same_requests(&fresh, Disruptive::Maintenance) {

@@ -9,7 +9,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 
 use super::memory::Memory;
-use super::{Shared, admission_io};
+use super::{Shared, admission_io, remote_io};
 use crate::maintenance::{self, LiveObjects};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
@@ -34,46 +34,65 @@ pub(super) async fn observe(
         admission_io::ask(&shared.context.client, &mut view, &mut memory.admission).await;
     }
     load::read_identities(&view, &mut memory.pool, &shared.context.http, &shared.context.client).await;
-    let garage = match load::endpoints(&view, &memory.pool) {
-        endpoints if endpoints.is_empty() => nothing_to_ask(&view),
-        endpoints => {
-            let site = proof_input::for_proof(&view, &memory.pool);
-            let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
-            let proving = proof::needs_peer_views(&site, previous);
-            let serving = maintenance::subject(&view.cluster).is_some() || crate::removal::is_active(&view);
-            // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
-            // node.
-            let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());
-            let query_all = serving || is_raised || disruption::needs_peer_views(&view.cluster);
-            // Client routing also depends on each member's own view.
-            let unsure = shared.settings.pools.manage
-                && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
-            let peer_views = proving || query_all || unsure;
-            let settings = proof::Settings { timings: shared.timings() };
-            // A disk is safe only while no other member lists a block that it lacks.
-            let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
-            let databases = is_raised || proof::needs_databases(&site, previous);
-            // Only the metrics page counts the corrupt blocks that clients have read (W1).
-            let metrics =
-                site.storage_tier || proof::needs_metrics(&site, previous) || query_all || databases;
-            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
-            let known = recorded_version(&view.cluster);
-            let limits = Limits::default();
-            // Its responses would otherwise dominate a reconcile's memory during every other wait.
-            let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
-            let mut garage = read.await;
-            if shared.settings.pools.manage {
-                let nodes = site::runtime::speed::needs_variables(&view, &garage);
-                garage.worker_variables =
-                    worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
-            }
-            garage
-        }
-    };
+    let is_serviced = maintenance::subject(&view.cluster).is_some();
+    let is_alone = load::endpoints(&view, &memory.pool).is_empty();
+    let (mut garage, ()) = tokio::join!(
+        Box::pin(ask_members(shared, &view, &memory.pool, now)),
+        Box::pin(remote_io::probe(shared, &view, &mut memory.remote, is_serviced || is_alone)),
+    );
+    if (is_serviced || is_alone) && !garage.core.as_ref().is_ok_and(|core| !core.layout.roles.is_empty()) {
+        let (known, ask) =
+            (recorded_version(&view.cluster), Ask { block_errors: is_serviced, ..Ask::default() });
+        garage =
+            Box::pin(remote_io::observe(shared, &view, &memory.remote, known, ask)).await.unwrap_or(garage);
+    }
     // Garage may have taken seconds to answer. Kubelets and agents write to a Node meanwhile, and a patch of an older one is
     // refused, in every reconcile if they write often.
     view.nodes = shared.stores.nodes.of("", "");
     Observation { kubernetes: view, garage }
+}
+
+/// Reads Garage through the site's own members.
+async fn ask_members(
+    shared: &Shared,
+    view: &KubernetesView,
+    memory: &site::Memory,
+    now: Timestamp,
+) -> GarageView {
+    let endpoints = load::endpoints(view, memory);
+    if endpoints.is_empty() {
+        return nothing_to_ask(view);
+    }
+    let site = proof_input::for_proof(view, memory);
+    let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
+    let proving = proof::needs_peer_views(&site, previous);
+    let serving = maintenance::subject(&view.cluster).is_some() || crate::removal::is_active(view);
+    // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
+    // node.
+    let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());
+    let swaps = view.cluster.federation().is_some_and(|it| it.others.iter().any(|site| site.swap.is_some()));
+    let query_all = serving || is_raised || swaps || disruption::needs_peer_views(&view.cluster);
+    // Client routing also depends on each member's own view.
+    let unsure =
+        shared.settings.pools.manage && site::resources::clients::is_unsure(view, memory, Timestamp::now());
+    let peer_views = proving || query_all || unsure;
+    let settings = proof::Settings { timings: shared.timings() };
+    // A disk is safe only while no other member lists a block that it lacks.
+    let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
+    let databases = is_raised || proof::needs_databases(&site, previous);
+    // Only the metrics page counts the corrupt blocks that clients have read (W1).
+    let metrics = site.storage_tier || proof::needs_metrics(&site, previous) || query_all || databases;
+    let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
+    let known = recorded_version(&view.cluster);
+    let limits = Limits::default();
+    // Its responses would otherwise dominate a reconcile's memory during every other wait.
+    let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
+    let mut garage = read.await;
+    if shared.settings.pools.manage {
+        let nodes = site::runtime::speed::needs_variables(view, &garage);
+        garage.worker_variables = worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
+    }
+    garage
 }
 
 /// Reads the member of a hold or a replacement live, if there is one.

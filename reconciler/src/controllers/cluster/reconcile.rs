@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
+use super::federation_io;
 use super::memory::Memory;
 use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
@@ -19,6 +20,7 @@ use super::{
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
+use crate::federation;
 use crate::finalizers::waits_for;
 use crate::last_check::may_launch;
 use crate::node_names::Places;
@@ -30,6 +32,7 @@ use crate::{
     conflicts, disruption, factor, load, maintenance, proof, proof_input, rollout, rpc_secret, site,
     site_plan,
 };
+use holdfast_crds::rollout::RenewalPhase;
 
 /// When the next reconcile is due.
 pub(super) enum Next {
@@ -85,7 +88,8 @@ pub(super) async fn run(
     shared.metrics.members(&namespace, &name, &observation.kubernetes);
     let seen = factor_io::read(shared, &mut observation, memory).await;
     ledger_io::read(shared, &observation, memory, now).await;
-    let mut decided = Box::pin(decide(shared, &live, &observation, &seen, memory, now)).await?;
+    let sites = Box::pin(federation_io::read(shared, &mut observation, memory, Time::new(now))).await;
+    let mut decided = Box::pin(decide(shared, &live, &observation, (&seen, sites), memory, now)).await?;
     let members = health_metrics::members(&observation, &decided.content.health, Time::new(now));
     shared.metrics.health(&namespace, &name, members);
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
@@ -127,8 +131,12 @@ pub(super) async fn run(
 fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts: &mut Parts) {
     let Some(nodes) = &view.garage_nodes else { return };
     let nodes = nodes.values().map(AsRef::as_ref);
-    let condition =
-        shared.settings.pools.manage.then(|| site::report::unsupported::condition(&live.raw, nodes));
+    let is_dormant = live.cluster.has_dormant_federation_fields();
+    let condition = shared
+        .settings
+        .pools
+        .manage
+        .then(|| site::report::unsupported::condition(&live.raw, is_dormant, nodes));
     parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
 }
 
@@ -174,6 +182,7 @@ struct Decided {
     factor: factor::Decision,
     rpc_secret: rpc_secret::Decision,
     disk: replace_disk_io::Decided,
+    federation: Option<(federation_io::Seen, federation::Decision)>,
     /// The contents of this reconcile's status write.
     parts: Parts,
     places: Places,
@@ -184,7 +193,7 @@ async fn decide(
     shared: &Shared,
     live: &Live,
     observation: &Observation,
-    seen: &factor_io::Seen,
+    (seen, sites): (&factor_io::Seen, Option<federation_io::Seen>),
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<Decided, Error> {
@@ -192,14 +201,14 @@ async fn decide(
     let named = rollout_io::read_named_pod(shared, &observation.kubernetes, now).await;
     let entropy: [u8; 32] = rand::random();
     let held = maintenance::held(&observation.kubernetes);
-    let input = site::Input {
+    let of_site = site::Input {
         observation,
         memory: &memory.pool,
         held: held.as_ref(),
         settings: &shared.settings.pools,
         entropy: &entropy,
     };
-    let mut pools = site_plan::step(&input, now);
+    let mut pools = site_plan::step(&of_site, now);
 
     let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
@@ -208,8 +217,8 @@ async fn decide(
     let (scrubs, mut proof) = content_io::decide(observation, &site, &settings, Time::new(now));
     let mut parts = Parts::default();
     let rpc_secret =
-        Box::pin(rpc_secret_io::decide(shared, &input, &pools, memory, &mut parts, Time::new(now))).await?;
-    let input = factor_io::Input { site: &input, seen, memory, timings: &settings.timings };
+        Box::pin(rpc_secret_io::decide(shared, &of_site, &pools, memory, &mut parts, Time::new(now))).await?;
+    let input = factor_io::Input { site: &of_site, seen, memory, timings: &settings.timings };
     let factor = factor_io::decide(&input, &mut pools, &mut proof, Time::new(now));
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
@@ -232,13 +241,16 @@ async fn decide(
             maintenance::step(&maintenance::Input { dry_run: verdict, ..maintained }, Time::new(now));
     }
 
-    let next_maintenance = if is_evaluated { maintenance.service.as_ref() } else { live.cluster.service() };
+    let next_maintenance =
+        if is_evaluated { maintenance.service.clone() } else { live.cluster.service().cloned() };
+    let next_maintenance = next_maintenance.as_ref();
     let context = crate::removal::Context { maintenance: next_maintenance, timings: &settings.timings };
     let removal = crate::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
     let mut disruption =
         disruption_io::decide(observation, &site, &memory.pool, next_maintenance, &proof, &settings, now);
+    let of_nodes = disruption.as_ref().map(|step| step.condition.reason);
     if let Some(step) = &mut disruption {
         step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
     }
@@ -251,36 +263,44 @@ async fn decide(
         copies: &memory.copies,
         timings: &settings.timings,
     };
-    let rollout = rollout_io::decide(observation, &input, now);
-
-    // A budget evicts single members, so it does not ask which of them share a Node.
+    let survey = sites.as_ref().map(|sites| &sites.survey);
+    let (rollout, would_restart) = rollout_io::decide_in_turn(observation, &input, survey, now);
+    let restarted = rollout.as_ref().and_then(|step| step.record.member.as_ref());
+    let federation = sites.map(|sites| {
+        let local = federation::Local {
+            is_caught_up: of_nodes == Some(DisruptionReason::AllCaughtUp),
+            is_recovering: of_nodes.is_some_and(federation_io::is_recovering),
+            may_disrupt: disruption.as_ref().is_some_and(disruption::DisruptionDecision::is_allowed),
+            would_restart,
+            is_restarting: restarted.is_some_and(|member| member.phase != RenewalPhase::Returning),
+            is_returning: restarted.is_some_and(|member| member.phase == RenewalPhase::Returning),
+            is_serviced: next_maintenance.is_some_and(NodeLocalService::is_under_way),
+            has_open_budget: pools
+                .eviction
+                .as_ref()
+                .is_some_and(|guard| guard.is_open(&observation.kubernetes)),
+        };
+        let input = federation::Input {
+            site: &of_site,
+            survey: &sites.survey,
+            probes: &memory.remote.probes,
+            attempts: &memory.remote.attempts(),
+            endpoints: &load::endpoints(&observation.kubernetes, &memory.pool),
+            proof: &proof,
+            local,
+            timings: &settings.timings,
+        };
+        let decision = federation::step(&input, &mut pools.actions, &mut maintenance, Time::new(now));
+        disruption.iter_mut().for_each(|step| federation_io::restrict(&decision, step));
+        (sites, decision)
+    });
     if let Some(guard) = &pools.eviction {
-        let awaiting_proof = conflicts::awaiting_proof(
-            &live.cluster,
-            proof.redundancy.as_ref(),
-            proof.condition.as_ref().map(|it| it.reason),
-        );
         let is_busy = next_maintenance.is_some_and(NodeLocalService::is_under_way)
-            || awaiting_proof.is_some()
             || removal.busy().is_some()
             || factor_io::busy(&factor).is_some()
-            || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
-        let is_allowed = disruption.as_ref().is_some_and(disruption::DisruptionDecision::is_allowed);
-        let state = eviction::State::of(observation, is_allowed);
-        pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
-        let never = |step: &&mut disruption::DisruptionDecision| {
-            step.condition.reason == DisruptionReason::NoSpareNode
-        };
-        if let Some(step) = disruption.as_mut().filter(never) {
-            guard.note_blocked_drains(&mut step.condition.message);
-        }
-        if let Some((step, what)) = disruption.as_mut().zip(awaiting_proof) {
-            step.condition.message = format!(
-                "{}; evictions wait until the proof for {} has completed, or you cancel that",
-                step.condition.message,
-                what.word()
-            );
-        }
+            || restarted.is_some()
+            || federation.as_ref().is_some_and(|(_, decision)| !decision.record.own.votes.is_empty());
+        plan_budgets(guard, observation, &proof, is_busy, disruption.as_mut(), &mut pools.actions);
     }
     // While a member is behind, that is the more urgent answer.
     if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
@@ -303,6 +323,7 @@ async fn decide(
     let rebuild = rebuild_io::Input { observation, site: &pools, proof: &proof, settings: members, timings };
     rebuild_io::add_to_status(&rebuild, now, &mut parts)?;
     factor_io::add_to_status(&factor, &mut parts)?;
+    federation_io::add_to_status(federation.as_ref().map(|(_, decision)| decision), &mut parts)?;
     parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
@@ -322,9 +343,42 @@ async fn decide(
         factor,
         rpc_secret,
         disk: replace_disk_io::Decided::default(),
+        federation,
         parts,
         places,
     })
+}
+
+/// A budget evicts single members, so it does not ask which of them share a Node.
+fn plan_budgets(
+    guard: &eviction::Guard,
+    observation: &Observation,
+    proof: &proof::ProofDecision,
+    is_busy: bool,
+    mut disruption: Option<&mut disruption::DisruptionDecision>,
+    actions: &mut Vec<Action>,
+) {
+    let awaiting_proof = conflicts::awaiting_proof(
+        &observation.kubernetes.cluster,
+        proof.redundancy.as_ref(),
+        proof.condition.as_ref().map(|it| it.reason),
+    );
+    let is_busy = is_busy || awaiting_proof.is_some();
+    let is_allowed = disruption.as_deref().is_some_and(disruption::DisruptionDecision::is_allowed);
+    let state = eviction::State::of(observation, is_allowed);
+    actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
+    let never =
+        |step: &&mut disruption::DisruptionDecision| step.condition.reason == DisruptionReason::NoSpareNode;
+    if let Some(step) = disruption.as_deref_mut().filter(never) {
+        guard.note_blocked_drains(&mut step.condition.message);
+    }
+    if let Some((step, what)) = disruption.as_deref_mut().zip(awaiting_proof) {
+        step.condition.message = format!(
+            "{}; evictions wait until the proof for {} has completed, or you cancel that",
+            step.condition.message,
+            what.word()
+        );
+    }
 }
 
 /// Performs the actions after the status write, and returns whether any ran. If a newer status prevented the write, only the
@@ -338,6 +392,9 @@ async fn perform_actions(
     memory: &mut Memory,
 ) -> Result<bool, Error> {
     let Decided { pools, proof, maintenance, places, .. } = decided;
+    if let Some((_, decision)) = &decided.federation {
+        federation_io::connect(shared, decision, observation, memory)?;
+    }
     if decided.is_evaluated {
         maintenance_io::publish(shared, live, maintenance, places).await?;
     }
@@ -363,6 +420,10 @@ async fn perform_actions(
         let clients = || clients(shared, &observation.kubernetes, memory);
         acted |= content_io::act(shared, live, &decided.content, clients, places).await?;
     }
+    if let Some((seen, decision)) = decided.federation.as_ref().filter(|_| is_stored) {
+        acted |=
+            Box::pin(federation_io::act(shared, live, (seen, decision), observation, memory, places)).await?;
+    }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
     if is_stored {
@@ -380,7 +441,8 @@ impl Decided {
         let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
         let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
-        let due = self.proof_due.into_iter().chain(self.disk.wake_after).min();
+        let federation = self.federation.as_ref().map(|(_, decision)| decision.wake_after);
+        let due = self.proof_due.into_iter().chain(self.disk.wake_after).chain(federation).min();
         let within = |time: Duration| Next::Active(due.map_or(time, |due| due.min(time)));
         if acted || !self.is_evaluated {
             within(AFTER_ACTION)
@@ -398,6 +460,7 @@ impl Decided {
             let delays = [
                 self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),
                 self.disk.wake_after,
+                federation,
                 self.disruption.as_ref().and_then(|step| step.wake_after),
                 self.rollout.as_ref().and_then(|step| step.wake_after),
             ];

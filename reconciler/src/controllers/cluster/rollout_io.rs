@@ -19,6 +19,7 @@ use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Event, Outcome};
 use crate::backend::objects::has_existing_claims;
+use crate::federation::Survey;
 use crate::garage::Client;
 use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
@@ -107,9 +108,12 @@ fn first(
     })
 }
 
-/// All storage nodes of the layout, if some are not members of this site. Another site may then run a rollout too.
+/// All storage nodes of the layout, if some are not members of this site. A site that takes no turns may then run a rollout too.
 fn shared_with(pools: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
-    let Ok(core) = &observation.garage.core else { return BTreeSet::new() };
+    let garage = &observation.garage;
+    let Some(core) = garage.core.as_ref().ok().filter(|_| !garage.other_sites.is_coordinated) else {
+        return BTreeSet::new();
+    };
     let own: BTreeSet<NodeId> = pools.members.iter().flatten().filter_map(|member| member.node).collect();
     let all: BTreeSet<NodeId> = observe::evaluate::storage_nodes(core).collect();
     if all.is_subset(&own) { BTreeSet::new() } else { all }
@@ -133,12 +137,25 @@ pub(super) struct Input<'a> {
     pub(super) timings: &'a proof::Timings,
 }
 
-/// Decides the next step. `None` if this operator does not manage the members.
-pub(super) fn decide(
+/// As [`decide`], within the turn of a federation. Also returns whether the rollout needs that turn.
+pub(super) fn decide_in_turn(
     observation: &Observation,
     input: &Input<'_>,
+    survey: Option<&Survey>,
     now: Timestamp,
-) -> Option<RolloutDecision> {
+) -> (Option<RolloutDecision>, bool) {
+    let with_turn = decide(observation, input, now);
+    let Some((survey, pools)) = survey.zip(input.pools) else { return (with_turn, false) };
+    let bar = survey.bars_disruption();
+    let barred =
+        Pools { obstacle: pools.obstacle.clone().or(Some(bar.clone().unwrap_or_default())), ..pools.clone() };
+    let without = decide(observation, &Input { pools: Some(&barred), ..*input }, now);
+    let needs_turn = with_turn != without;
+    (if bar.is_some() { without } else { with_turn }, needs_turn)
+}
+
+/// Decides the next step. `None` if this operator does not manage the members.
+fn decide(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<RolloutDecision> {
     let pools = input.pools?;
     if pools.members.is_some() {
         input.copies.retain(&pools.upgrade.pending);

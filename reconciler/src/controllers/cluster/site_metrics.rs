@@ -16,6 +16,7 @@ use prometheus_client::metrics::MetricType;
 
 use crate::observe::{GarageView, evaluate};
 use crate::status::Parts;
+use holdfast_crds::federation::Federation;
 
 /// Which site.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
@@ -36,6 +37,8 @@ pub(super) struct SiteMetrics {
     redundancy: Option<Redundancy>,
     maintenance: Option<NodeLocalService>,
     rollout: Option<MemberRollout>,
+    /// The zone of the site that has the turn of the federation, and since when.
+    turn: Option<(String, Time)>,
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
     without_room: Option<i64>,
@@ -55,6 +58,14 @@ impl SiteMetrics {
         }
         if let Some(rollout) = parts.records.get("memberRollout") {
             self.rollout = rollout.clone().and_then(|value| serde_json::from_value(value).ok());
+        }
+        if let Some(federation) = parts.records.get("federation") {
+            let federation: Option<Federation> =
+                federation.clone().and_then(|value| serde_json::from_value(value).ok());
+            self.turn = federation
+                .as_ref()
+                .and_then(Federation::holder)
+                .map(|(site, turn)| (site.zone.clone(), turn.since));
         }
         for kind in &parts.removed_conditions {
             self.conditions.remove(kind.as_str());
@@ -113,6 +124,7 @@ impl Collector for Sites {
         phases(&mut encoder, &sites)?;
         per_member(&mut encoder, &sites)?;
         operations(&mut encoder, &sites)?;
+        turns(&mut encoder, &sites)?;
 
         let mut metric = encoder.encode_descriptor(
             "storage_nodes",
@@ -300,6 +312,20 @@ fn operations(
             let labels = labels(site, [("operation", it.kind.word()), ("stage", &stage), ("parent", parent)]);
             metric.encode_family(&labels)?.encode_gauge(&at.as_second())?;
         }
+    }
+    Ok(())
+}
+
+fn turns(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetrics>) -> std::fmt::Result {
+    let help = "Time at which the site with this zone got the turn of the federation, in seconds since the epoch; absent if none has it";
+    let mut metric =
+        encoder.encode_descriptor("federation_turn_timestamp_seconds", help, None, MetricType::Gauge)?;
+    for (site, (zone, since)) in
+        sites.iter().filter_map(|(site, metrics)| Some((site, metrics.turn.as_ref()?)))
+    {
+        // The encoder does not escape the value of a label.
+        let zone = zone.replace(['"', '\\', '\n'], "_");
+        metric.encode_family(&labels(site, [("holder", &zone)]))?.encode_gauge(&since.as_second())?;
     }
     Ok(())
 }

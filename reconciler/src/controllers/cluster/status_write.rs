@@ -1,7 +1,8 @@
 //! Writes the status of a cluster, and handles conflicts and pruned fields.
 
 use holdfast_crds::conditions::{
-    Condition, ConditionType, ContentReason, DisruptionReason, FullyReplicatedReason, OutOfServiceReason,
+    Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
+    OutOfServiceReason,
 };
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -145,6 +146,13 @@ pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
         ContentReason::NotObserved.as_str(),
         format!("the content cannot be observed: {why}"),
     );
+    for kind in [ConditionType::FederationReady, ConditionType::FederationVerified] {
+        unknown(
+            kind,
+            FederationReason::NotObserved.as_str(),
+            format!("the federation cannot be observed: {why}"),
+        );
+    }
     let service = &status["nodeLocalService"];
     let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {
         (Some(pool), Some(node)) => format!("{pool}/{node}"),

@@ -1,6 +1,7 @@
 //! Calls to one Garage process. This module builds and sends requests; the calls are grouped by subject in its children.
 
 mod cluster;
+mod federation;
 mod layout;
 mod node;
 mod transport;
@@ -25,6 +26,7 @@ use super::secret::Secret;
 use super::url::AdminUrl;
 
 pub use self::cluster::Connected;
+pub(crate) use self::federation::Dialed;
 pub use self::layout::{Preview, PreviewRefusal, SkippedDeadNodes};
 pub(crate) use self::node::Snapshot;
 pub use self::transport::{Deadlines, Http};

@@ -118,7 +118,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
         let message = format!(
             "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
              not wipe a disk based on this condition, because it does not verify redundancy{}{}",
-            if facts.federated { NOT_COORDINATED } else { "" },
+            if facts.federated && !facts.garage.other_sites.is_coordinated { NOT_COORDINATED } else { "" },
             unread_counters(facts).unwrap_or_default()
         );
         Condition::yes(Reason::AllCaughtUp, message)

@@ -63,6 +63,7 @@ pub(super) fn of_hold(
         cordoned: Vec::new(),
         free_space: unasked(),
         proof: content(kubernetes, member_name).and_then(|()| proof(input)),
+        turn: garage.other_sites.lacks_turn.clone().map_or(Ok(()), Err),
         one_copy: has_one_copy(kubernetes),
         rest: Err("the members of the pools are not known".to_owned()),
         rest_proof: rest_proof(input, maintenance.garage_node_id),
@@ -110,7 +111,7 @@ pub(super) fn of_hold(
             facts.rest = match disruption::needs_every_node(kubernetes) {
                 None => facts.rest.and_then(|()| keeps_quorum(garage, core, &rest)),
                 // The quorum is already lost, and only this member can restore it.
-                Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, &rest)),
+                Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, core, &rest)),
                 Some(why) => {
                     facts.allowed = facts.allowed.and_then(|()| Err(runs_and_is_needed(member_name, &why)));
                     facts.rest
@@ -239,10 +240,12 @@ fn content(kubernetes: &KubernetesView, member: &MemberName) -> Check {
     )
 }
 
-/// `FullyReplicated` is True/Verified for the layout that this reconcile observed.
+/// `FullyReplicated` is True/Verified for the layout that this reconcile observed, or every site of its federation has such a proof.
 fn proof(input: &Input<'_>) -> Check {
+    let of_other_sites = &input.observation.garage.other_sites.proof;
     let is_verified = input.proof.condition.as_ref().is_some_and(|condition| {
-        condition.status == ConditionStatus::True && condition.reason == FullyReplicatedReason::Verified
+        condition.status == ConditionStatus::True
+            && (condition.reason == FullyReplicatedReason::Verified || of_other_sites.is_some())
     });
     let proven = input
         .proof
@@ -252,7 +255,7 @@ fn proof(input: &Input<'_>) -> Check {
         .and_then(|verification| verification.layout_version);
     let current = input.observation.garage.core.as_ref().ok().map(|core| core.layout.version);
     if is_verified && proven.is_some() && proven == current {
-        return Ok(());
+        return of_other_sites.clone().unwrap_or(Ok(()));
     }
     if input
         .proof
@@ -275,6 +278,9 @@ fn proof(input: &Input<'_>) -> Check {
 
 /// The result of a proof without this member: whether its disk cannot have data that the others do not know of.
 fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
+    if !input.observation.garage.other_sites.nodes.is_empty() {
+        return Err("a federation can be verified only with all its members".to_owned());
+    }
     let verification =
         input.proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
     let verification = verification.filter(|v| v.without_node_id.is_some() && v.without_node_id == out);
@@ -414,7 +420,8 @@ fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Opt
     if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
         return Err(format!("the member itself ({}) is already down", id.short()));
     }
-    evaluate::all_healthy(garage.peer_views.as_ref(), storage, storage)
+    garage.other_sites.vouch_for(&core.nodes, storage)?;
+    evaluate::all_healthy(garage.peer_views.as_ref(), &garage.viewers(storage.iter().copied()), storage)
         .map_err(|missed| missed.to_string())?;
     if evaluate::is_healthy(&core.health) {
         return Ok(());
@@ -465,7 +472,7 @@ fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: Nod
     let everybody = BTreeSet::from([id]);
     let viewers =
         storage.iter().copied().filter(|viewer| *viewer == id || evaluate::is_seen_up(garage, core, *viewer));
-    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), viewers, &everybody);
+    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), garage.viewers(viewers), &everybody);
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 
@@ -489,6 +496,9 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
     let missed = evaluate::missed_writes(garage, others.iter().copied())
         .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
     let unknown = || match others.iter().find(silent) {
+        Some(id) if garage.other_sites.nodes.contains(id) => {
+            "the writes that missed a node are counted where they are sent, also on other sites".to_owned()
+        }
         Some(id) => format!("storage node {} does not report which writes were missed", id.short()),
         None => "Garage was not observed".to_owned(),
     };
@@ -504,14 +514,16 @@ fn runs_and_is_needed(member: &MemberName, why: &str) -> String {
     )
 }
 
-fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Check {
-    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), rest.iter().copied(), rest);
+fn see_each_other(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Check {
+    garage.other_sites.vouch_for(&core.nodes, rest)?;
+    let missed =
+        evaluate::peers_missed(garage.peer_views.as_ref(), garage.viewers(rest.iter().copied()), rest);
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 
 /// Without the member: the others see each other, and every partition has its quorum.
 fn keeps_quorum(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Check {
-    see_each_other(garage, rest)?;
+    see_each_other(garage, core, rest)?;
     // The view of a faulty member says nothing about the others.
     let of_rest = |id: &NodeId| rest.contains(id);
     let views = garage.peer_views.iter().flatten().filter(|(id, _)| of_rest(id));

@@ -1,6 +1,7 @@
 //! H44 to H48: the next action of a replacement. A pure function of its record, the cluster's objects and the confirmations.
 
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason as Reason};
+use holdfast_crds::federation::PROOF_SECONDS;
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::replace_disk::{KeptRecord, Question, Record, Step};
@@ -87,8 +88,6 @@ const SETTLING_SECONDS: i64 = 60;
 const RESCHEDULE_SECONDS: i64 = 60;
 /// A deletion that takes longer than this needs an administrator.
 const DELETION_SECONDS: i64 = 120;
-/// A proof that is older than this is repeated before the member is stopped.
-const PROOF_SECONDS: i64 = 24 * 3600;
 
 type Decision = Result<Next, Error>;
 
@@ -280,7 +279,9 @@ impl Facts {
     fn proof(&self, if_stuck: &str) -> Result<Option<Next>, Error> {
         let Self { site, record, .. } = self;
         Ok(Some(match verdict::redundancy(site) {
-            Verdict::Reached(_) if site.cluster.verified_at() > record.verified_before => return Ok(None),
+            Verdict::Reached(_) if site.cluster.verified_at() > record.verified_before => {
+                return Ok(verdict::other_sites(site).map(of_verdict));
+            }
             // The proof was invalidated, or another client took the request back before the operator saw it.
             Verdict::Reached(_) | Verdict::Nothing(_) => {
                 Next::Write(requests::verify(site, record, true, self.now)?)
@@ -364,6 +365,16 @@ impl Facts {
         }
         if self.site.cluster.verified_at().is_some_and(|at| self.now.seconds_since(at) > PROOF_SECONDS) {
             return Ok(Next::Write(requests::verify(&self.site, &self.record, true, self.now)?));
+        }
+        // Each such site has seen this replacement, and repeats its proof (F17).
+        let mut others = self.site.cluster.federation().into_iter().flat_map(|it| &it.others);
+        if let Some(site) = others.find(|site| {
+            site.verified_at.is_some_and(|at| self.record.step_since.seconds_since(at) > PROOF_SECONDS)
+        }) {
+            return Ok(of_verdict(Verdict::Waiting(format!(
+                "the proof of {} is older than a day, and is repeated",
+                site.title()
+            ))));
         }
         // A manifest may have changed the volumes during the proof.
         if !self.disks.retain.is_empty() {

@@ -76,6 +76,10 @@ pub async fn load(
                 return view;
             }
         }
+        if let Err(why) = read_services(&mut view, client, &namespace).await {
+            view.unread = Some(why);
+            return view;
+        }
         if !objects::unattended_claims(&view).is_empty() {
             // The cache has only the site's own Pods.
             let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
@@ -148,6 +152,20 @@ where
 {
     let named = ListParams::default().fields(&format!("metadata.name={name}"));
     Ok(answer(K::KIND, name, api.list(&named)).await?.into_iter().next().map(Arc::new))
+}
+
+/// Reads the Services that have the names of the members' RPC Services, and may be the user's.
+async fn read_services(
+    view: &mut KubernetesView,
+    client: &kube::Client,
+    namespace: &str,
+) -> Result<(), String> {
+    let api: Api<Service> = Api::namespaced(client.clone(), namespace);
+    for name in objects::services_to_read(view) {
+        let found = list_one(&api, &name).await?;
+        Arc::make_mut(&mut view.services).extend(found.map(|service| (name, service)));
+    }
+    Ok(())
 }
 
 /// Reads the user's ConfigMaps that a new Pod needs. The cache has only those of the site.

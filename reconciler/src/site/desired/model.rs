@@ -232,6 +232,10 @@ pub(crate) struct OnClaims {
     pub(crate) tags: Vec<String>,
     /// Its stable RPC address.
     pub(crate) public_address: Option<String>,
+    /// That, or else the address of the whole site, which its role does not name.
+    pub(crate) advertised_address: Option<String>,
+    /// The Service whose address it is to advertise, while that has none.
+    pub(crate) pending_service: Option<String>,
     /// Lines of garage.toml that replace the site's, as key and value.
     pub(crate) own_settings: Vec<(&'static str, String)>,
     /// Whether it has a garage.toml of its own.

@@ -73,9 +73,9 @@ impl<'a> ClusterView<'a> {
         let spec = &self.cluster.spec;
         match spec.site_role() {
             Some(SiteRole::Writer) => None,
-            Some(SiteRole::Follower) => {
-                Some("this site is a Follower: assign their roles on the Writer site")
-            }
+            Some(SiteRole::Follower) => Some(
+                "this site is a Follower: assign their roles on the Writer site, as FederationReady says",
+            ),
             None if spec.remote_clusters.is_empty() && !has_other_sites => None,
             None => Some(
                 "no site of this federation is known to manage the layout: set \

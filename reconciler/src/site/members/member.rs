@@ -84,6 +84,8 @@ pub(crate) struct Member<'a> {
     pub(crate) capacity: u64,
     /// Its stable RPC address, if it has one.
     pub(crate) public_address: Option<String>,
+    /// The stable address at which other sites dial it. Unlike `public_address`, it may be that of the whole site.
+    pub(crate) advertised_address: Option<String>,
     /// The image of its next Pod.
     pub(crate) image: &'a str,
     /// The image that replaces `image` once the members have their metadata snapshots.

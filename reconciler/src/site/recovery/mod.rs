@@ -86,6 +86,15 @@ pub(crate) fn retired(view: &KubernetesView) -> BTreeSet<NodeId> {
     past.removed.iter().filter_map(|it| it.node_id).chain(past.replaced_identities).collect()
 }
 
+/// The identities that any site of a federation has replaced or removed.
+pub(crate) fn retired_by_any_site(ledger: &[Stored]) -> BTreeSet<NodeId> {
+    let facts = ledger.iter().filter_map(|stored| Fact::read(&stored.entry));
+    facts
+        .filter(|fact| matches!(fact.statement, Statement::Replaced | Statement::Removed(..)))
+        .map(|fact| fact.id)
+        .collect()
+}
+
 /// F7: whether the layout shows another site, by its tags or by a node that runs elsewhere.
 pub(crate) fn has_other_sites(cluster: &ClusterId, core: &Core, input: &Input<'_>) -> bool {
     let (here, lineage) = (all_identities(input), Lineage::read(cluster, input));
@@ -395,6 +404,8 @@ pub(crate) fn by_tags(site: &Site, input: &Input<'_>, zone: Option<&str>, tags: 
             role.tags.contains(&site.id.cluster_tag()) && Some(role.zone.as_str()) == zone
         }
     };
-    let mut roles = core.layout.roles.iter();
+    // garage-operator gives the roles of other sites the tags of the Writer.
+    let mut roles =
+        core.layout.roles.iter().filter(|(id, _)| !input.observation.garage.other_sites.nodes.contains(id));
     roles.find(|(_, role)| is_ours(role) && tags.iter().all(|tag| role.tags.contains(tag))).map(|(id, _)| *id)
 }

@@ -45,7 +45,7 @@ fn has_fixed_peers(site: &Site) -> bool {
         || !site.toml.bootstrap_peers.is_empty()
         || site.toml.kubernetes_discovery.is_some()
         || site.toml.consul_discovery.is_some()
-        || site.claims.iter().any(|member| member.public_address.is_some())
+        || site.claims.iter().any(|member| member.advertised_address.is_some())
         || site.pools.iter().any(|pool| pool.rpc_public_addr_template.is_some())
 }
 

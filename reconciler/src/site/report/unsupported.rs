@@ -11,10 +11,15 @@ use serde_json::{Value, json};
 /// The condition for a stored GarageCluster and its GarageNodes; `None` if the operator runs everything.
 pub(crate) fn condition<'a>(
     cluster: &Value,
+    is_dormant: bool,
     nodes: impl Iterator<Item = &'a GarageNode>,
 ) -> Option<Condition<UnsupportedReason>> {
     let mut found: Vec<(bool, String)> =
         unsupported(cluster).iter().map(|it| (it.forbids_migration, it.to_string())).collect();
+    if is_dormant {
+        let why = "so they stay without effect until the spec of this GarageCluster changes. An upgrade must not change the layout";
+        found.insert(0, (true, format!("{}, {why}", holdfast_crds::federation::DORMANT)));
+    }
     // A generated GarageNode only repeats its cluster.
     let is_written = |node: &&GarageNode| {
         node.spec.backing != Some(Backing::NodeLocalPool)
@@ -44,14 +49,17 @@ mod tests {
     #[test]
     fn the_condition_names_the_fields_of_the_cluster_and_of_its_nodes() {
         let cluster = |spec: Value| json!({"kind": "GarageCluster", "metadata": {"uid": "u"}, "spec": spec});
-        assert_eq!(condition(&cluster(json!({"zone": "a"})), [].into_iter()), None);
+        assert_eq!(condition(&cluster(json!({"zone": "a"})), false, [].into_iter()), None);
 
         let ignored = cluster(json!({"layoutManagement": {"minNodesHealthy": 2}}));
-        assert_eq!(condition(&ignored, [].into_iter()).unwrap().reason, UnsupportedReason::FieldsIgnored);
+        assert_eq!(
+            condition(&ignored, false, [].into_iter()).unwrap().reason,
+            UnsupportedReason::FieldsIgnored
+        );
 
         let spec = json!({"clusterRef": {"name": "a"}, "zone": "a", "gateway": true});
         let node = GarageNode::new("edge", serde_json::from_value(spec).unwrap());
-        let both = condition(&ignored, [&node].into_iter()).unwrap();
+        let both = condition(&ignored, false, [&node].into_iter()).unwrap();
         assert_eq!(both.reason, UnsupportedReason::FeatureNotRun);
         assert!(
             both.message.starts_with("GarageNode edge: spec.gateway is not supported"),

@@ -153,6 +153,13 @@ impl Guard {
         Some(guard)
     }
 
+    /// Whether `podDisruptionBudget` is on, and lets a member be evicted now.
+    pub(crate) fn is_open(&self, view: &KubernetesView) -> bool {
+        let spec = view.disruption_budgets.get(&self.cluster.name).and_then(|budget| budget.spec.as_ref());
+        let is_low = |fewest: &IntOrString| !matches!(fewest, IntOrString::Int(it) if usize::try_from(*it).is_ok_and(|it| it >= self.members));
+        self.fewest.is_some() && spec.and_then(|spec| spec.min_available.as_ref()).is_some_and(is_low)
+    }
+
     /// Tells a site that needs every member how to drain a Node anyway.
     pub(crate) fn note_blocked_drains(&self, message: &mut String) {
         if self.fewest.is_some() {

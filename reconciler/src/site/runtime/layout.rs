@@ -96,16 +96,16 @@ pub(crate) fn plan(
             Err(why) => problems.push(Problem::new(PoolsReason::WaitingForMembers, why.clone())),
         }
     }
-    let mut due: Vec<&StagedChange> = ours
-        .iter()
-        .filter(|(_, change)| {
+    let external = &input.observation.garage.other_sites.roles;
+    let wanted = || ours.iter().map(|(_, change)| change).chain(external);
+    let mut due: Vec<&StagedChange> = wanted()
+        .filter(|change| {
             let role = core.layout.roles.get(&change.id);
             !matches!((role, &change.role), (Some(role), Some(wanted)) if is_as_desired(site, role, wanted))
         })
-        .map(|(_, change)| change)
         .collect();
     let is_ours = |have: &StagedChange| {
-        ours.iter().any(|(_, change)| same_change(change, have) || is_left_over(change, have, core))
+        wanted().any(|change| same_change(change, have) || is_left_over(change, have, core))
     };
     let foreign: Vec<String> =
         core.layout.staged.iter().filter(|have| !is_ours(have)).map(describe).collect();
@@ -155,10 +155,10 @@ pub(crate) fn plan(
     // D10: the operator gives back a role that it took.
     let withdrawn = removed::withdrawn(&input.observation.kubernetes);
     let is_manual = |id: NodeId| {
+        let member = ours.iter().find(|(_, change)| change.id == id);
         Some(id) != withdrawn
-            && ours.iter().any(|(member, change)| {
-                change.id == id && cluster.layout_is_manual(member.profile.has_manual_roles)
-            })
+            && wanted().any(|change| change.id == id)
+            && cluster.layout_is_manual(member.is_some_and(|(member, _)| member.profile.has_manual_roles))
     };
     let staged_for_them = core.layout.staged.iter().any(|change| is_manual(change.id));
     if staged_for_them || due.iter().any(|change| is_manual(change.id)) {
@@ -187,9 +187,18 @@ pub(crate) fn plan(
         // Roles that are staged already count only while their members are up: the first layout is not
         // made of nodes that cannot take part.
         if up.len() < site.factor {
+            let hint = if site.is_federated {
+                "; the members of other sites count once they have external GarageNodes here"
+            } else {
+                ""
+            };
             problems.push(Problem::new(
                 PoolsReason::WaitingForMembers,
-                format!("{} of the {} members that the first layout needs are up", up.len(), site.factor),
+                format!(
+                    "{} of the {} members that the first layout needs are up{hint}",
+                    up.len(),
+                    site.factor
+                ),
             ));
             return;
         }
@@ -224,6 +233,12 @@ pub(crate) fn plan(
             let new =
                 due.iter().find(|change| !core.layout.roles.contains_key(&change.id) && is_up(&change.id));
             match new {
+                // The first node of a new zone would get a copy of everything, so the nodes of other sites join together.
+                Some(change) if external.contains(change) => due
+                    .iter()
+                    .filter(|change| external.contains(change))
+                    .map(|change| (*change).clone())
+                    .collect(),
                 Some(change) => vec![(*change).clone()],
                 // Zones, capacities and tags of members that are in the layout change together.
                 None => due

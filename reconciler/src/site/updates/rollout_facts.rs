@@ -44,6 +44,7 @@ pub(crate) fn read(
         && !members.all.is_empty()
         && !planned.iter().any(follows)
         && !problems.iter().any(is_invalid)
+        && site.claims.iter().all(|member| member.pending_service.is_none())
         && members.all.values().all(has_workload);
     let refused = problems.iter().find(|problem| problem.reason == PoolsReason::UnsafeChange);
     let core = observation.garage.core.as_ref().ok();

@@ -297,6 +297,7 @@ impl Hold {
             other_identity: None,
             other_serves: false,
             evictions_blocked: Ok(()),
+            turn: Ok(()),
             has_clients: false,
         }
     }

@@ -10,6 +10,7 @@
 //! | `lease` | `decide`, `observe`, the written Lease, until when leadership holds | never two leaders, nor two replicas that write; somebody leads soon |
 //! | `turns` | `proof::step` and `after_launch` on `status.redundancy` | never two repairs of one proof; no launch that status does not tell; a proof ends |
 //! | `sites` | `proof::step` of each site of a federation | no block repairs of two sites side by side but for one turn; every proof ends |
+//! | `federation` | `federation::turn::step` of each site | at most one site may take a member down; each gets its turn |
 //! | `hold` | `hold::step` on `status.nodeLocalService` | "safe" only while no process of the member runs; it becomes safe, and comes back |
 //! | `refill` | `refill::step` on `status.nodeLocalService` and the layout | never both identities in the layout, never neither; one apply of ours |
 //! | `replace_disk` | the request, the record and the claims of a disk replacement | no old volume is erased, no used one is started on; it ends or asks |
@@ -23,6 +24,7 @@
 #![allow(clippy::large_enum_variant, clippy::match_same_arms, clippy::option_option)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod federation;
 mod hold;
 mod lease;
 mod refill;

@@ -54,6 +54,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             oldest_bucket: None,
+            other_sites: crate::observe::OtherSites::NONE,
             calls: 6,
         };
     };
@@ -122,6 +123,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         worker_variables: BTreeMap::new(),
         databases,
         oldest_bucket: None,
+        other_sites: crate::observe::OtherSites::NONE,
         calls: 6 + u32::from(ask_views) * 3,
     }
 }

@@ -362,6 +362,7 @@ impl World {
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             oldest_bucket: None,
+            other_sites: crate::observe::OtherSites::NONE,
             calls: 5,
         }
     }

@@ -13,7 +13,7 @@ use crate::observe::Role;
 use crate::site::Input;
 use crate::site::updates::adoption;
 use crate::site_plan::step;
-use crate::testing::sim::pools::{World, now};
+use crate::testing::sim::pools::{World, id, now};
 
 const SITE: &str = include_str!("../../../../../tests/fixtures/migration/site.yaml");
 const MEMBER: &str = include_str!("../../../../../tests/fixtures/migration/member.yaml");
@@ -69,9 +69,24 @@ fn delete(world: &mut World, kind: Kind, name: &str) {
     world.edit(kind, name, |it| it["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:05Z"));
 }
 
-#[test]
-fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects() {
+/// The same with a role that garage-operator has imported.
+fn federated() -> World {
     let mut world = left_behind();
+    let entry = json!({"name": "west", "zone": "west", "connection": {"adminApiEndpoint": "http://west.example:3903"}});
+    world.edit(Kind::GarageCluster, "garage", |cluster| cluster["spec"]["remoteClusters"] = json!([entry]));
+    let tags = ["cluster:garage/garage", "cluster-uid:west", "tier:storage", "rpc-address:west.example:3901"]
+        .map(str::to_owned);
+    world
+        .layout
+        .roles
+        .insert(id(0xee), Role { zone: "west".to_owned(), capacity: Some(5 << 30), tags: tags.into() });
+    world
+}
+
+#[rstest::rstest]
+#[case::single(left_behind())]
+#[case::federated(federated())]
+fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects(#[case] mut world: World) {
     let without_status = |world: &World| -> Vec<Value> {
         let mut all: Vec<Value> = world.objects.values().cloned().collect();
         for object in &mut all {

@@ -44,6 +44,8 @@ pub(crate) struct HoldFacts {
     pub(crate) free_space: Check,
     /// `FullyReplicated` is True/Verified for the current layout version.
     pub(crate) proof: Check,
+    /// The site has the turn of its federation, or needs none.
+    pub(crate) turn: Check,
     /// Garage acknowledges a write that a single node has: `consistencyMode` is `dangerous`, or a process runs with it.
     pub(crate) one_copy: bool,
     /// The other members are active and up, and keep the write quorum without this one.

@@ -150,8 +150,8 @@ fn enter(maintenance: &mut NodeLocalService, phase: Phase, now: Time) {
     }
 }
 
-/// H1, in the order in which an administrator can fix them. The proof is last, because each other problem invalidates or blocks
-/// it.
+/// H1, in the order in which an administrator can fix them. The proof is late, because each problem before it invalidates or blocks
+/// it. The site asks for the turn only when nothing else is missing.
 fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     let named = |checked: &Check, reason| checked.clone().map_err(|why| (reason, why));
     named(&facts.kept, Reason::Refused)?;
@@ -163,7 +163,8 @@ fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     named(&facts.members, Reason::WaitingForMembers)?;
     named(&facts.free_space, Reason::WaitingForRoom)?;
     cordon::check(facts)?;
-    named(&facts.proof, Reason::WaitingForProof)
+    named(&facts.proof, Reason::WaitingForProof)?;
+    named(&facts.turn, Reason::WaitingForTurn)
 }
 
 fn waits(facts: &HoldFacts, reason: Reason, why: &str) -> Condition {

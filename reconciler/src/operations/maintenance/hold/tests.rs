@@ -77,6 +77,7 @@ fn whole() -> HoldFacts {
         other_identity: None,
         other_serves: false,
         evictions_blocked: Ok(()),
+        turn: Ok(()),
         has_clients: false,
     }
 }

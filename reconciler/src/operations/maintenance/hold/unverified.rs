@@ -26,7 +26,9 @@ pub(super) fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, Stri
     named(&facts.rest, Reason::WaitingForMembers)?;
     named(&facts.rest_layout, Reason::WaitingForLayout)?;
     named(&facts.free_space, Reason::WaitingForRoom)?;
-    cordon::check_unless_faulty(facts)
+    cordon::check_unless_faulty(facts)?;
+    // F17: stopping a member that is down takes nothing from the other sites.
+    if facts.is_up == Some(false) { Ok(()) } else { named(&facts.turn, Reason::WaitingForTurn) }
 }
 
 /// What an administrator can do if the member's own fault keeps its hold from beginning.

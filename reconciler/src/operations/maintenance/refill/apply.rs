@@ -139,7 +139,9 @@ fn seen_by_another(core: &Core, version: LayoutVersion) -> bool {
 fn nothing_was_begun(facts: &Facts<'_>, core: &Core, old: NodeId) -> bool {
     let answered = |id: NodeId| {
         let views = facts.garage.peer_views.as_ref();
-        evaluate::is_up(core, id) && views.is_some_and(|views| matches!(views.get(&id), Some(Ok(_))))
+        let is_elsewhere = facts.garage.other_sites.nodes.contains(&id);
+        evaluate::is_up(core, id)
+            && (is_elsewhere || views.is_some_and(|views| matches!(views.get(&id), Some(Ok(_)))))
     };
     core.layout.staged.is_empty()
         && core.layout.staged_parameters.is_none()
@@ -188,7 +190,8 @@ fn not_applied(
     let mut step = step_with(maintenance, reported);
     // Every attempt goes to the same node, because an unanswered call may still run there. One node creates a version only once,
     // while two that have not synchronized would create it twice.
-    let at = evaluate::storage_nodes(core).find(|id| *id != intent.old_node_id);
+    let own = facts.garage.viewers(evaluate::storage_nodes(core));
+    let at = own.into_iter().find(|id| *id != intent.old_node_id).or(Some(ready.new));
     step.actions.push(Action::UpdateLayout {
         at,
         base,
@@ -363,7 +366,7 @@ fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Block
     if evaluate::is_seen_up(facts.garage, core, old) {
         return Some(Blocked::Down(format!("the replaced node {} is still seen as up", old.short())));
     }
-    let viewers = evaluate::storage_nodes(core);
+    let viewers = facts.garage.viewers(evaluate::storage_nodes(core));
     let missed = evaluate::peers_missed(facts.garage.peer_views.as_ref(), viewers, &live);
     let unseen = missed.iter().find(|missed| !matches!(missed.how, MissedHow::NotAsked(_)));
     unseen.map_or_else(

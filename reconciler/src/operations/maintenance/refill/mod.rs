@@ -218,7 +218,9 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         step.service = Some(intent(facts, maintenance, Phase::RepairingPins, moved));
         return step;
     }
-    match preconditions::check(facts, old, None) {
+    match preconditions::check(facts, old, None)
+        .and_then(|ready| preconditions::federation(facts.garage).map(|()| ready))
+    {
         Err((reason, why)) => {
             if reason == Reason::WaitingForPeers && !facts.pools_managed {
                 step.actions.extend(introduce(facts));

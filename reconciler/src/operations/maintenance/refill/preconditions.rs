@@ -104,6 +104,13 @@ pub(super) fn check(
     Ok(PlannedSwap { new, base: core.layout.version, changes })
 }
 
+/// F18: what a federation adds before a replacement begins.
+pub(super) fn federation(garage: &GarageView) -> Result<(), Waits> {
+    let sites = &garage.other_sites;
+    let writer = sites.lacks_writer.clone().map(|why| (Reason::WaitingForLayout, why));
+    writer.or_else(|| Some((Reason::WaitingForTurn, sites.lacks_turn.clone()?))).map_or(Ok(()), Err)
+}
+
 /// R11: the swap is in the layout without a record, because the answer and the record were lost, or an administrator applied it.
 /// The remaining steps are the same.
 pub(super) fn applied_already(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
@@ -287,7 +294,10 @@ fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
     let living: BTreeSet<NodeId> = evaluate::storage_nodes(core).filter(|id| *id != old).collect();
     let lacks = |what: String| Err((Reason::WaitingForQuorum, what));
     let views = facts.garage.peer_views.as_ref();
-    if let Some(missed) = evaluate::peers_missed(views, living.iter().copied(), &living).first() {
+    facts.garage.other_sites.vouch_for(&core.nodes, &living).or_else(lacks)?;
+    if let Some(missed) =
+        evaluate::peers_missed(views, facts.garage.viewers(living.iter().copied()), &living).first()
+    {
         return lacks(missed.to_string());
     }
     let own = views.iter().flat_map(|views| living.iter().filter_map(|id| views.get(id)?.as_ref().ok()));
@@ -336,7 +346,8 @@ fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(
         return lacks(format!("its peers do not see the new node {} up", new.short()));
     }
     let living = evaluate::storage_nodes(core).filter(|id| *id != old);
-    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), living, &BTreeSet::from([new]));
+    let missed =
+        evaluate::peers_missed(garage.peer_views.as_ref(), garage.viewers(living), &BTreeSet::from([new]));
     missed.first().map_or(Ok(()), |missed| lacks(missed.to_string()))
 }
 

@@ -7,7 +7,7 @@ use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{Facts, NewProcess, Waits, apply, begin, preconditions};
+use super::{Facts, NewProcess, Successor, Waits, apply, begin, preconditions};
 use crate::act::Action;
 pub use crate::compat::items::swap::Step;
 use crate::observe::{GarageView, Role};
@@ -83,7 +83,22 @@ impl Swap<'_> {
 
     /// The next step of a saved intent.
     pub fn step(&self, intent: &Intent) -> Result<SwapStep, Waits> {
-        let facts = self.facts(intent.replacement.old_node_id)?;
+        Ok(self.step_with(&self.facts(intent.replacement.old_node_id)?, intent))
+    }
+
+    /// F18: plans and applies the swap for another site, which has chosen the new role.
+    pub(crate) fn apply_with(&self, old: NodeId, role: Role) -> Result<SwapStep, Waits> {
+        let mut facts = self.facts(old)?;
+        facts.successor = Some(Ok(Successor { pair: facts.pair.clone(), role }));
+        let planned = preconditions::check(&facts, old, None)?;
+        let replacement = Replacement {
+            base_layout_version: Some(planned.base),
+            ..preconditions::swapped(old, planned.new, None)
+        };
+        Ok(self.step_with(&facts, &Intent { applied: false, replacement }))
+    }
+
+    fn step_with(&self, facts: &Facts<'_>, intent: &Intent) -> SwapStep {
         let mut replacement = intent.replacement.clone();
         // An adopted swap has no base, and never applies a version.
         let is_applying = !intent.applied && replacement.base_layout_version.is_some();
@@ -93,9 +108,9 @@ impl Swap<'_> {
             ..begin(&facts.pair, self.now)
         };
         let step = if is_applying {
-            apply::applying(&facts, &maintenance, &replacement)
+            apply::applying(facts, &maintenance, &replacement)
         } else {
-            apply::settling(&facts, &maintenance, &replacement)
+            apply::settling(facts, &maintenance, &replacement)
         };
         let next = step.service.unwrap_or(maintenance);
         replacement = next.replacement.unwrap_or(replacement);
@@ -107,7 +122,7 @@ impl Swap<'_> {
         let why = step
             .condition
             .map_or((Reason::Applying, String::new()), |reported| (reported.reason, reported.message));
-        Ok(SwapStep { intent: Intent { applied, replacement }, stage, why, actions: step.actions })
+        SwapStep { intent: Intent { applied, replacement }, stage, why, actions: step.actions }
     }
 
     fn facts(&self, old: NodeId) -> Result<Facts<'_>, Waits> {

@@ -216,8 +216,9 @@ pub fn valid_proof(site: &Site) -> Option<Time> {
     let cluster = &site.cluster;
     let status = cluster.status.as_ref()?;
     let replicated = status.condition(ConditionType::FullyReplicated.as_str())?;
-    let verified =
-        replicated.status == "True" && replicated.reason == FullyReplicatedReason::Verified.as_str();
+    let is_whole = replicated.reason == FullyReplicatedReason::Verified.as_str()
+        || status.condition(ConditionType::FederationVerified.as_str()).is_some_and(|it| it.status == "True");
+    let verified = replicated.status == "True" && is_whole;
     let at_rest = !cluster.service().is_some_and(NodeLocalService::is_under_way)
         && pending(cluster).is_empty()
         && !proof_is_pending(cluster);

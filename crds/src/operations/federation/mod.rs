@@ -1,0 +1,287 @@
+//! What the sites of a federation tell each other, and the requests about their turn. The rules are in `docs/src/rules/federation.md`.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::conditions::ConditionType;
+use crate::ids::{LayoutVersion, NodeId};
+use crate::names::annotation::cluster::{REQUEST_TURN, SKIP_SITE, UNMANAGED_NODES};
+use crate::names::h16;
+use crate::requests::InvalidRequest;
+use crate::spec::SiteRole;
+use crate::status::Time;
+use crate::v1beta2::GarageCluster;
+use crate::{rebuild, schema};
+
+/// The value of `request-turn` that asks again after each turn.
+pub const ALWAYS: &str = "always";
+
+/// A disk replacement repeats a proof that is older than this many seconds, on every site, before it stops the member.
+pub const PROOF_SECONDS: i64 = 24 * 3600;
+
+/// `status.federation`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Federation {
+    /// Whether every storage node belongs to a site that reports, or is listed in `unmanaged-nodes`.
+    pub coordinated: bool,
+    /// What this site reports to the others.
+    #[schemars(schema_with = "schema::object")]
+    pub own: SiteReport,
+    /// The last report of each other site.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::objects")]
+    pub others: Vec<SiteReport>,
+    /// Since when this site has allowed no disruption. Unset while it may allow one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub closed_since: Option<Time>,
+    /// What became of the value of `request-turn`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_turn: Option<RequestedTurn>,
+    /// A List of the external GarageNodes that the Writer needs for the members of this site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::object")]
+    pub for_writer: Option<Value>,
+}
+
+/// One site's entry in the ledger. Other releases read it too, so unknown fields are ignored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SiteReport {
+    /// The UID of its GarageCluster.
+    pub id: String,
+    /// `NAMESPACE/NAME` of that.
+    pub name: String,
+    /// Its `spec.zone`.
+    pub zone: String,
+    /// Its `siteRole`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<SiteRole>,
+    /// Rises with each new report.
+    pub sequence: i64,
+    /// When it was made, by that site's clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported_at: Option<Time>,
+    /// The identities of its members.
+    pub nodes: BTreeSet<NodeId>,
+    /// The identities in its annotation `unmanaged-nodes`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unmanaged_nodes: BTreeSet<NodeId>,
+    /// The version of its layout.
+    pub layout_version: LayoutVersion,
+    /// A digest of that layout.
+    pub layout_digest: String,
+    /// The sites have begun to take turns.
+    pub takes_turns: bool,
+    /// It sees every storage node up, and its members have caught up.
+    pub caught_up: bool,
+    /// When its valid proof was completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified_at: Option<Time>,
+    /// The storage nodes that one of its members does not see, and its members that may have lost their metadata.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub doubted_nodes: BTreeSet<NodeId>,
+    /// Since when its disk replacement has needed a proof of every site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs_proofs_since: Option<Time>,
+    /// The turn that it asks for or has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub turn: Option<Turn>,
+    /// The IDs of the other sites' requests for which it has voted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub votes: BTreeSet<String>,
+    /// The codes in its annotation `skip-site`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub skips: BTreeSet<String>,
+    /// The change of identity that it needs from the Writer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub swap: Option<Swap>,
+    /// Why it, the Writer, has not made such a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objection: Option<String>,
+}
+
+/// A request for the turn.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Turn {
+    /// Random, and never used again.
+    pub id: String,
+    /// How far it is.
+    pub phase: TurnPhase,
+    /// When the site first asked or, once it has the turn, when it got it.
+    pub since: Time,
+}
+
+/// How far a request for the turn is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TurnPhase {
+    /// It waits for votes.
+    Asking,
+    /// Every other site has voted for it.
+    Held,
+    /// A member went down or the layout changed during it, so it allows no further drain or restart.
+    Used,
+}
+
+impl Turn {
+    /// A request that has no votes yet.
+    pub fn new(id: &str, since: Time) -> Self {
+        Self { id: id.to_owned(), phase: TurnPhase::Asking, since }
+    }
+}
+
+/// A member's role goes from one identity to another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Swap {
+    /// The identity that loses the role.
+    pub old: NodeId,
+    /// The identity that gets it.
+    pub new: NodeId,
+    /// The zone, capacity and tags of the new role. Unset while the site's own checks do not allow the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<(String, u64, Vec<String>)>,
+}
+
+impl Swap {
+    /// The swap of these identities.
+    pub const fn new(old: NodeId, new: NodeId, role: Option<(String, u64, Vec<String>)>) -> Self {
+        Self { old, new, role }
+    }
+}
+
+/// `status.federation.requestedTurn`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RequestedTurn {
+    /// The value of the annotation.
+    pub token: String,
+    /// When `DisruptionAllowed` became True for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub granted_at: Option<Time>,
+    /// Whether its turn is over.
+    pub spent: bool,
+}
+
+impl SiteReport {
+    /// How messages name the site. Sites can share a namespace and a name, but not a zone.
+    pub fn title(&self) -> String {
+        format!("site {} ({})", self.zone, self.name)
+    }
+
+    /// The value of `skip-site` for this report. It has no effect once the site reports again.
+    pub fn skip_code(&self) -> String {
+        format!("site-{:.12}", h16(&format!("{} {}", self.id, self.sequence)))
+    }
+
+    /// Its turn, unless it only asks for one.
+    pub fn held_turn(&self) -> Option<&Turn> {
+        self.turn.as_ref().filter(|turn| turn.phase != TurnPhase::Asking)
+    }
+}
+
+impl Federation {
+    /// All sites, this one first.
+    pub fn sites(&self) -> impl Iterator<Item = &SiteReport> {
+        std::iter::once(&self.own).chain(&self.others)
+    }
+
+    /// Whether an administrator has declared that this site is gone.
+    pub fn is_skipped(&self, site: &SiteReport) -> bool {
+        let code = site.skip_code();
+        site.id != self.own.id && self.sites().any(|it| it.skips.contains(&code))
+    }
+
+    /// The site that has the turn. Of two that report so, the report about the earlier turn is outdated.
+    pub fn holder(&self) -> Option<(&SiteReport, &Turn)> {
+        let holders = self.sites().filter(|site| !self.is_skipped(site));
+        holders.filter_map(|site| Some((site, site.held_turn()?))).max_by_key(|(_, turn)| turn.since)
+    }
+}
+
+fn words(value: &str) -> impl Iterator<Item = &str> {
+    value.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty())
+}
+
+/// Reads the value of `unmanaged-nodes`.
+pub fn unmanaged_nodes(value: &str) -> Result<BTreeSet<NodeId>, InvalidRequest> {
+    let read = |word: &str| {
+        word.parse().map_err(|reason| InvalidRequest::Segment { value: word.to_owned(), reason })
+    };
+    words(value).map(read).collect()
+}
+
+/// Reads the value of `skip-site`.
+pub fn skipped_sites(value: &str) -> Result<BTreeSet<String>, InvalidRequest> {
+    let read = |word: &str| {
+        let code = word.to_ascii_lowercase();
+        let digits = code
+            .strip_prefix("site-")
+            .filter(|it| it.len() == 12 && it.bytes().all(|b| b.is_ascii_hexdigit()));
+        digits
+            .is_some()
+            .then(|| code.clone())
+            .ok_or_else(|| InvalidRequest::NotASiteCode { value: word.to_owned() })
+    };
+    words(value).map(read).collect()
+}
+
+/// What `UnsupportedFields` says while the fields that an earlier release ignored stay without effect.
+pub const DORMANT: &str =
+    "an earlier release ignored publicEndpoint, network.rpcPublicAddr and external GarageNodes";
+
+impl GarageCluster {
+    /// What the site knows of its federation.
+    pub fn federation(&self) -> Option<&Federation> {
+        self.status.as_ref()?.federation.as_ref()
+    }
+
+    /// The token in `request-turn`.
+    pub fn turn_token(&self) -> Option<&str> {
+        rebuild::token(self.annotation(REQUEST_TURN))
+    }
+
+    /// The identities in `unmanaged-nodes`.
+    pub fn unmanaged_nodes(&self) -> Result<BTreeSet<NodeId>, InvalidRequest> {
+        unmanaged_nodes(self.annotation(UNMANAGED_NODES).unwrap_or_default())
+    }
+
+    /// The codes in `skip-site`.
+    pub fn skipped_sites(&self) -> Result<BTreeSet<String>, InvalidRequest> {
+        skipped_sites(self.annotation(SKIP_SITE).unwrap_or_default())
+    }
+
+    /// F20: whether the spec is still the one for which an earlier release reported that it ignores an address or an external
+    /// GarageNode. Applying them could change the layout, which an upgrade must not do.
+    pub fn has_dormant_federation_fields(&self) -> bool {
+        const SIGNS: [&str; 4] = [
+            DORMANT,
+            "members do not advertise this address",
+            "creates no RPC Service",
+            "does not connect this node or assign its role",
+        ];
+        let condition =
+            self.status.as_ref().and_then(|it| it.condition(ConditionType::UnsupportedFields.as_str()));
+        condition.is_some_and(|it| {
+            it.observed_generation == self.metadata.generation
+                && SIGNS.iter().any(|sign| it.message.contains(sign))
+        })
+    }
+}
+
+/// The record of a later release must not make the whole cluster unreadable. Losing it is safe (F12).
+pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Federation>, D::Error> {
+    Ok(serde_json::from_value(Value::deserialize(deserializer)?).ok())
+}

@@ -1,0 +1,176 @@
+//! The I/O of a federated site: reads the reports of all sites before the decisions, and publishes its own after them.
+
+use holdfast_crds::conditions::{ConditionType, DisruptionReason, FederationReason};
+use holdfast_crds::status::Time;
+
+use super::memory::Memory;
+use super::read::Live;
+use super::{Error, Shared, events, remote_io};
+use crate::disruption::DisruptionDecision;
+use crate::federation::{Decision, Sources, Survey, Write};
+use crate::garage::Client;
+use crate::garage::ledger::Stored;
+use crate::load;
+use crate::node_names::Places;
+use crate::observe::{Observation, evaluate};
+use crate::status::Parts;
+
+/// The conditions of garage-operator whose subjects `FederationReady` has taken over.
+const SUPERSEDED: [&str; 2] = ["RemoteClustersHealthy", "PublicEndpointReady"];
+
+/// The most nodes that are asked for the ledger. The first may be the member whose disk fails.
+const TRIES: usize = 2;
+
+/// What was read of the federation.
+pub(super) struct Seen {
+    pub(super) survey: Survey,
+    /// The node that has answered with the ledger, if enough nodes are up for a write.
+    client: Option<Client>,
+}
+
+/// Reads the reports, and adds what follows from them to the observation. `None` for a site that is not federated.
+pub(super) async fn read(
+    shared: &Shared,
+    observation: &mut Observation,
+    memory: &Memory,
+    now: Time,
+) -> Option<Seen> {
+    if !remote_io::takes_part(shared, &observation.kubernetes) {
+        return None;
+    }
+    let read = read_ledger(shared, observation, memory).await;
+    let sources = Sources {
+        observation,
+        memory: &memory.pool,
+        ledger: read.as_ref().map(|(ledger, _)| ledger.as_slice()).map_err(String::as_str),
+        probes: &memory.remote.probes,
+        timings: &shared.timings(),
+    };
+    let survey = Survey::read(&sources, now);
+    observation.garage.other_sites = survey.other_sites(observation);
+    let has_majority = observation.garage.core.as_ref().is_ok_and(|core| {
+        2 * core.layout.roles.keys().filter(|id| evaluate::is_up(core, **id)).count()
+            > core.layout.roles.len()
+    });
+    Some(Seen { survey, client: read.ok().filter(|_| has_majority).map(|(_, client)| client) })
+}
+
+async fn read_ledger(
+    shared: &Shared,
+    observation: &Observation,
+    memory: &Memory,
+) -> Result<(Vec<Stored>, Client), String> {
+    let view = &observation.kubernetes;
+    let core = observation.garage.core.as_ref().map_err(|why| format!("no answer from {}", why.what))?;
+    if core.layout.roles.is_empty() {
+        return Err("there is no layout".to_owned());
+    }
+    let mut endpoints = load::endpoints(view, &memory.pool);
+    endpoints.retain(|endpoint| endpoint.node.is_some_and(|id| evaluate::is_up(core, id)));
+    endpoints.sort_by_key(|it| {
+        (it.node.is_none_or(|id| !core.layout.roles.contains_key(&id)), it.node != core.answering)
+    });
+    let local = endpoints.iter().map(|endpoint| shared.context.http.client(endpoint));
+    // A site that is cut off must see that, so it asks another site only while one of its members is serviced or none answers.
+    let is_serviced = crate::maintenance::subject(&view.cluster).is_some();
+    let remote =
+        memory.remote.clients(shared, view).into_iter().filter(|_| is_serviced || endpoints.is_empty());
+    let clients: Vec<Client> = local.chain(remote).take(TRIES).collect();
+    let mut why = "no member is connected".to_owned();
+    for client in clients {
+        match client.ledger().await {
+            Ok(ledger) => return Ok((ledger, client)),
+            Err(error) => why = format!("ListAdminTokens: {error}"),
+        }
+    }
+    Err(why)
+}
+
+/// Lets `DisruptionAllowed` follow the turn.
+pub(super) fn restrict(decision: &Decision, disruption: &mut DisruptionDecision) {
+    if disruption.is_allowed() {
+        match &decision.withheld {
+            Some(withheld) => disruption.condition = withheld.clone(),
+            None => disruption.condition.message.push_str(&decision.note),
+        }
+    }
+}
+
+/// Whether a site with this reason of `DisruptionAllowed` is expected to catch up by itself.
+pub(super) const fn is_recovering(reason: DisruptionReason) -> bool {
+    matches!(
+        reason,
+        DisruptionReason::NodeAway | DisruptionReason::CatchingUp | DisruptionReason::NotObserved
+    )
+}
+
+/// Adds the decision to this reconcile's status write.
+pub(super) fn add_to_status(decision: Option<&Decision>, parts: &mut Parts) -> Result<(), Error> {
+    parts.remember("federation", decision.map(|it| &it.record)).map_err(Error::Status)?;
+    parts.set_or_remove(ConditionType::FederationReady, decision.map(|it| it.ready.clone()));
+    parts.set_or_remove(ConditionType::FederationVerified, decision.map(|it| it.verified.clone()));
+    if parts.pool.is_some() {
+        parts.removed_conditions.extend(SUPERSEDED.map(str::to_owned));
+    }
+    Ok(())
+}
+
+/// Dials the nodes that are missing. This goes before all else, because nothing that waits may keep the sites apart.
+pub(super) fn connect(
+    shared: &Shared,
+    decision: &Decision,
+    observation: &Observation,
+    memory: &mut Memory,
+) -> Result<(), Error> {
+    shared.context.may_write()?;
+    memory.remote.is_calm =
+        decision.dials.is_empty() && decision.ready.reason >= FederationReason::NotCoordinated;
+    let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
+    remote_io::dial(shared, &endpoints, &decision.dials, &mut memory.remote);
+    Ok(())
+}
+
+/// Performs the actions after the status write. Returns whether their effects must be observed soon.
+pub(super) async fn act(
+    shared: &Shared,
+    live: &Live,
+    (seen, decision): (&Seen, &Decision),
+    observation: &Observation,
+    memory: &Memory,
+    places: &Places,
+) -> Result<bool, Error> {
+    let clients = shared.context.clients(load::endpoints(&observation.kubernetes, &memory.pool));
+    for action in &decision.swap {
+        if !shared.context.perform(action, &clients).await?.executed() {
+            break;
+        }
+    }
+    for action in &decision.actions {
+        shared.context.write(action).await?;
+    }
+    events::publish_new_reason(
+        shared,
+        live,
+        (ConditionType::FederationReady, "Federation"),
+        Some(&decision.ready),
+        places,
+    )
+    .await?;
+    let Some(client) = &seen.client else { return Ok(!decision.swap.is_empty()) };
+    for write in &decision.writes {
+        shared.context.may_write()?;
+        let (call, result) = match write {
+            Write::Create(entry) => ("CreateAdminToken", client.add_to_ledger(entry).await.map(drop)),
+            Write::Overwrite(token, entry) => {
+                ("UpdateAdminToken", client.change_in_ledger(token, entry).await)
+            }
+            Write::Delete(token) => ("DeleteAdminToken", client.remove_from_ledger(token).await),
+        };
+        shared.context.actions.count(call, if result.is_ok() { "executed" } else { "unknown" });
+        if let Err(error) = result {
+            tracing::warn!(%error, call, "could not publish this site's report in Garage; retrying");
+            break;
+        }
+    }
+    Ok(!decision.swap.is_empty())
+}

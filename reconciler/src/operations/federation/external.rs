@@ -1,0 +1,238 @@
+//! F19: external GarageNodes, with which the Writer is told the roles of other sites. Pure.
+
+use holdfast_crds::conditions::{Condition, ConditionType, FederationReason as Reason, NodeReadyReason};
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::previous::NODE_FINALIZER;
+use holdfast_crds::names::{label, tag};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::spec::SiteRole;
+use holdfast_crds::status::Time;
+use holdfast_crds::units::Quantity;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use super::report::Findings;
+use super::survey::Survey;
+use crate::act::{Action, Kind, Target};
+use crate::backend;
+use crate::observe::{Core, KubernetesView, Observation, Role, StagedChange, evaluate};
+use crate::site::{self, updates::adoption};
+use crate::status_merge::merge_conditions;
+
+pub(super) const DEFAULT_PORT: i32 = 3901;
+
+/// The external GarageNodes that are not being deleted.
+pub(super) fn declared(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
+    nodes.filter(|node: &&GarageNode| {
+        node.spec.external.is_some() && node.metadata.deletion_timestamp.is_none()
+    })
+}
+
+pub(super) fn join(host: &str, port: i32) -> String {
+    let host = host.trim().trim_matches(['[', ']']);
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+pub(super) fn address(node: &GarageNode) -> Option<String> {
+    let external = node.spec.external.as_ref().filter(|it| !it.address.trim().is_empty())?;
+    Some(join(&external.address, external.port.unwrap_or(DEFAULT_PORT)))
+}
+
+/// Whether a role has all that is wanted. Further tags, such as those that garage-operator adds, are no reason for a new layout.
+fn covers(role: &Role, wanted: &Role) -> bool {
+    (&role.zone, role.capacity) == (&wanted.zone, wanted.capacity)
+        && wanted.tags.iter().all(|it| role.tags.contains(it))
+}
+
+/// The role that a GarageNode asks for, or why it gets none.
+fn wanted(node: &GarageNode, survey: &Survey, core: &Core) -> Result<StagedChange, (Reason, String)> {
+    let invalid = |why: &str| {
+        (Reason::ConfigurationInvalid, format!("the external GarageNode {} {why}", node.name_any()))
+    };
+    let (spec, own) = (&node.spec, &survey.record.own.nodes);
+    let id =
+        spec.node_id.ok_or_else(|| invalid("has no spec.nodeId; set it to the identity of that node"))?;
+    if own.contains(&id) {
+        return Err(invalid("names a member of this site; delete it"));
+    }
+    let capacity = spec.capacity.as_ref().and_then(|it| it.bytes().ok()).filter(|bytes| *bytes >= 1024);
+    let capacity = capacity.ok_or_else(|| invalid("has no capacity of at least 1Ki; set spec.capacity"))?;
+    let host = spec.external.as_ref().map_or("", |it| it.address.trim().trim_matches(['[', ']']));
+    let address = address(node)
+        .filter(|_| !host.contains([':', '/', ' ']) || host.parse::<std::net::Ipv6Addr>().is_ok());
+    let address = address.ok_or_else(|| {
+        invalid("needs a host name or an IP address, without a port, in spec.external.address")
+    })?;
+
+    let current = core.layout.roles.get(&id);
+    let is_own_zone = spec.zone == survey.record.own.zone
+        || core.layout.roles.iter().any(|(id, role)| own.contains(id) && role.zone == spec.zone);
+    if is_own_zone && current.is_none_or(|role| role.zone != spec.zone) {
+        let why = format!(
+            "the external GarageNode {} has the zone {} of this site; give its site another",
+            node.name_any(),
+            spec.zone
+        );
+        return Err((Reason::ZoneUsedTwice, why));
+    }
+    let mut tags: Vec<String> =
+        spec.tags.iter().filter(|it| !it.starts_with(tag::RPC_ADDRESS)).cloned().collect();
+    tags.push(format!("{}{address}", tag::RPC_ADDRESS));
+    let mut role = Role { zone: spec.zone.clone(), capacity: Some(capacity), tags };
+    if let Some(current) = current.filter(|current| covers(current, &role)) {
+        role.clone_from(current);
+    } else if !role.tags.iter().any(|it| it.starts_with(tag::TIER)) {
+        role.tags.insert(0, format!("{}{}", tag::TIER, label::TIER_STORAGE));
+    }
+    Ok(StagedChange { id, role: Some(role) })
+}
+
+/// Whether the role of this identity went to another one, or is on its way there. A manifest may still name it.
+fn is_replaced(id: NodeId, survey: &Survey, core: &Core) -> bool {
+    let is_swapped =
+        survey.record.others.iter().any(|site| site.swap.as_ref().is_some_and(|swap| swap.old == id));
+    is_swapped || survey.retired.contains(&id) && !core.layout.roles.contains_key(&id)
+}
+
+fn storage(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
+    declared(view).filter(|node| node.spec.gateway != Some(true))
+}
+
+/// The roles that the layout should have. A node gets its first one only once it is connected.
+pub(super) fn roles(survey: &Survey, observation: &Observation) -> Vec<StagedChange> {
+    let view = &observation.kubernetes;
+    let may_assign =
+        survey.record.own.role == Some(SiteRole::Writer) && !view.cluster.has_dormant_federation_fields();
+    let Some(core) = observation.garage.core.as_ref().ok().filter(|_| may_assign) else { return Vec::new() };
+    let is_due = |id: NodeId| {
+        !is_replaced(id, survey, core) && (core.layout.roles.contains_key(&id) || evaluate::is_up(core, id))
+    };
+    let is_unique = |id: NodeId| storage(view).filter(|node| node.spec.node_id == Some(id)).count() == 1;
+    let changes = storage(view).filter_map(|node| wanted(node, survey, core).ok());
+    changes.filter(|change| is_due(change.id) && is_unique(change.id)).collect()
+}
+
+/// Reports on the external GarageNodes, and returns the writes to them.
+pub(super) fn follow(
+    survey: &Survey,
+    observation: &Observation,
+    now: Time,
+    findings: &mut Findings,
+) -> Vec<Action> {
+    let view = &observation.kubernetes;
+    let all = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let deleted =
+        all.filter(|node| node.spec.external.is_some() && node.metadata.deletion_timestamp.is_some());
+    let mut actions: Vec<Action> =
+        deleted.filter_map(|node| adoption::release(Kind::GarageNode, &**node, NODE_FINALIZER)).collect();
+    let Ok(core) = &observation.garage.core else { return actions };
+    for node in storage(view) {
+        let (name, id) = (node.name_any(), node.spec.node_id);
+        let in_layout = id.is_some_and(|id| core.layout.roles.contains_key(&id));
+        let connected = id.is_some_and(|id| evaluate::is_up(core, id));
+        let twin = storage(view).find(|it| it.spec.node_id == id && it.name_any() != name);
+        let twin = twin.map(|it| {
+            format!("the external GarageNodes {name} and {} name one identity; delete one", it.name_any())
+        });
+        let ready = if id.is_some_and(|id| is_replaced(id, survey, core)) {
+            let why = format!(
+                "the identity of the external GarageNode {name} was replaced; set its spec.nodeId to the new one"
+            );
+            findings.remark(why.clone());
+            Condition::no(NodeReadyReason::NotInLayout, why)
+        } else if let Some((reason, why)) =
+            wanted(node, survey, core).err().or(twin.map(|why| (Reason::ConfigurationInvalid, why)))
+        {
+            findings.problem(reason, why.clone());
+            Condition::no(NodeReadyReason::ReconcileFailed, why)
+        } else if !connected {
+            Condition::no(
+                NodeReadyReason::NodeDisconnected,
+                "Garage does not see this node up; see FederationReady".to_owned(),
+            )
+        } else if in_layout {
+            Condition::yes(NodeReadyReason::NodeReady, "connected and in the layout".to_owned())
+        } else {
+            let why = "this node has no role yet, which only the Writer assigns; see FederationReady and NodeLocalPoolsReady";
+            Condition::no(NodeReadyReason::NotInLayout, why.to_owned())
+        };
+        let (stored, ready, generation) = (json!(node.status), ready.written(), node.metadata.generation);
+        let set = [(ConditionType::Ready.as_str(), &ready)];
+        let status = json!({
+            "nodeId": id, "inLayout": in_layout, "connected": connected, "observedGeneration": generation,
+            "phase": if ready.is_true() { "Ready" } else { "Pending" },
+            "conditions": merge_conditions(&stored["conditions"], &set, &[], generation, now.timestamp()),
+        });
+        if status.as_object().into_iter().flatten().any(|(field, value)| stored[field] != *value) {
+            let target = Target::namespaced(Kind::GarageNode, &node.namespace().unwrap_or_default(), &name);
+            actions.push(Action::MergeStatus {
+                target,
+                resource_version: node.resource_version().unwrap_or_default(),
+                status,
+            });
+        }
+    }
+    actions
+}
+
+/// On a site that is not the Writer: the List of external GarageNodes for the members whose roles are missing or outdated.
+pub(super) fn for_writer(
+    survey: &Survey,
+    input: &site::Input<'_>,
+    now: Time,
+    findings: &mut Findings,
+) -> Option<Value> {
+    let Observation { kubernetes: view, garage } = input.observation;
+    let core = garage.core.as_ref().ok().filter(|_| survey.record.own.role != Some(SiteRole::Writer))?;
+    let writer = survey.writers().first().and_then(|site| Some(site.name.split_once('/')?.1.to_owned()));
+    let cluster = writer.clone().unwrap_or_else(|| view.cluster.name_any());
+    let members = backend::with_site(input, now.timestamp(), |site| {
+        let members = site.members.all.values().filter(|member| !member.skipped);
+        let describe = |member: &site::members::member::Member<'_>| {
+            let id = member.identity().filter(|id| !view.cluster.has_retired(*id))?;
+            let (role, current) = (member.role.as_ref().ok()?, core.layout.roles.get(&id));
+            let addresses = role.tags.iter().filter(|it| it.starts_with(tag::RPC_ADDRESS));
+            let is_current = current
+                .is_some_and(|it| covers(it, &Role { tags: addresses.cloned().collect(), ..role.clone() }));
+            let address = member
+                .advertised_address
+                .clone()
+                .or_else(|| Some(member.process.as_ref()?.rpc.to_string()))?;
+            (!is_current)
+                .then(|| (current.is_none(), member.name.to_string(), object(&cluster, id, role, &address)))
+        };
+        members.filter_map(describe).collect::<Vec<_>>()
+    });
+    // `NodeLocalPoolsReady` says why the members cannot be read.
+    let members = members.ok().filter(|members| !members.is_empty())?;
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": members.iter().map(|(.., it)| it).collect::<Vec<_>>()});
+    let names: Vec<&str> = members.iter().take(super::NAMED).map(|(_, name, _)| name.as_str()).collect();
+    let name = if writer.is_some() { "" } else { ", with the name of its GarageCluster in clusterRef" };
+    let how = format!("apply status.federation.forWriter in the namespace of the Writer{name}");
+    if members.iter().any(|(is_new, ..)| *is_new) {
+        findings.problem(
+            Reason::AwaitingWriter,
+            format!("the Writer has yet to assign a role to {}: {how}", names.join(", ")),
+        );
+        findings.objects = Some(list.to_string());
+    } else {
+        findings.remark(format!("the role of {} differs from its spec: {how}", names.join(", ")));
+    }
+    Some(list)
+}
+
+fn object(cluster: &str, id: NodeId, role: &Role, address: &str) -> Value {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let zone: String =
+        role.zone.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).take(40).collect();
+    json!({
+        "apiVersion": Kind::GarageNode.api_version(), "kind": Kind::GarageNode.as_str(),
+        "metadata": {"name": format!("remote-{zone}-{:.8}", id.short())},
+        "spec": {
+            "clusterRef": {"name": cluster}, "nodeId": id, "zone": role.zone, "capacity": role.capacity.map(Quantity::from_bytes),
+            "tags": role.tags.iter().filter(|it| !it.starts_with(tag::RPC_ADDRESS)).collect::<Vec<_>>(),
+            "external": {"address": host.trim_matches(['[', ']']), "port": port.parse().unwrap_or(DEFAULT_PORT)},
+        },
+    })
+}

@@ -1,0 +1,142 @@
+//! F16 and F18: every change of a federation's layout passes here. Pure.
+
+use holdfast_crds::conditions::IdentityReplacedReason;
+use holdfast_crds::federation::{SiteReport, Swap};
+use holdfast_crds::spec::SiteRole;
+use holdfast_crds::status::{ServicePhase, Time};
+
+use super::probe::Probe;
+use super::survey::Survey;
+use crate::act::Action;
+use crate::maintenance::ServiceStep;
+use crate::maintenance::refill::{NewProcess, swap};
+use crate::observe::{Observation, Role, evaluate};
+
+const fn changes_roles(action: &Action) -> bool {
+    matches!(action, Action::UpdateLayout { .. } | Action::ApplyLayout { .. } | Action::CreateLayout { .. })
+}
+
+const fn is_about_layout(action: &Action) -> bool {
+    changes_roles(action) || matches!(action, Action::SkipDeadNodes { .. })
+}
+
+/// Why this site may not change a role now.
+fn obstacle(survey: &Survey, observation: &Observation, probes: &[Probe]) -> Option<String> {
+    if observation.garage.core.as_ref().is_ok_and(|core| core.layout.roles.is_empty()) {
+        let has_one = |probe: &Probe| {
+            probe.layout().map(|_| {
+                format!("{} has a layout already, and a second one could not be joined to it", probe.title())
+            })
+        };
+        let may_have_one = |probe: &Probe| {
+            let why = "has not answered, and may have a layout already. To begin without it, remove it from spec.remoteClusters";
+            probe.answer.is_err().then(|| format!("{} {why}", probe.title()))
+        };
+        return probes.iter().find_map(has_one).or_else(|| probes.iter().find_map(may_have_one));
+    }
+    survey
+        .conflict()
+        .or_else(|| if survey.is_independent() { survey.not_read() } else { survey.lacks_turn() })
+}
+
+/// What became of the changes that were planned for this site's own sake.
+#[derive(Debug, Default)]
+pub(super) struct Guarded {
+    /// A role is to change.
+    pub(super) is_wanted: bool,
+    /// Why that was withheld.
+    pub(super) waits: Option<String>,
+    /// What a Follower asks of the Writer instead.
+    pub(super) swap: Option<Swap>,
+}
+
+/// Removes the actions on the layout that this site may not perform.
+pub(super) fn guard(
+    survey: &Survey,
+    observation: &Observation,
+    probes: &[Probe],
+    of_site: &mut Vec<Action>,
+    maintenance: &mut ServiceStep,
+) -> Guarded {
+    let mut guarded = Guarded::default();
+    if survey.record.own.role != Some(SiteRole::Writer) {
+        guarded.swap = requested_swap(maintenance);
+        maintenance.actions.retain(|action| !is_about_layout(action));
+        let writer = survey.writers().first().copied();
+        if let Some((condition, _)) = maintenance.identity_replaced.as_mut().zip(guarded.swap.as_ref()) {
+            let objection =
+                survey.conflict().or_else(|| survey.no_writer()).or_else(|| writer?.objection.clone());
+            let objection = objection.map(|why| format!(", which waits: {why}")).unwrap_or_default();
+            condition.message =
+                format!("{}. The layout is changed by the Writer{objection}", condition.message);
+        }
+    }
+    guarded.is_wanted = of_site.iter().chain(&maintenance.actions).any(changes_roles);
+    if survey.conflict().is_some() {
+        maintenance.actions.retain(|action| !is_about_layout(action));
+    }
+    guarded.waits = obstacle(survey, observation, probes).filter(|_| guarded.is_wanted);
+    if guarded.waits.is_some() {
+        of_site.retain(|action| !changes_roles(action));
+        maintenance.actions.retain(|action| !changes_roles(action));
+    }
+    guarded
+}
+
+/// The replacement that is changing the layout. It has a role only if it would apply that now.
+fn requested_swap(maintenance: &ServiceStep) -> Option<Swap> {
+    let service = maintenance
+        .service
+        .as_ref()
+        .filter(|it| matches!(it.phase, ServicePhase::Applying | ServicePhase::Settling))?;
+    let replacement = service.replacement.as_ref()?;
+    let role = maintenance.actions.iter().find_map(|action| match action {
+        Action::ApplyLayout { staged, .. } => staged.iter().find_map(|change| change.role.clone()),
+        _ => None,
+    });
+    let role = role.and_then(|role| Some((role.zone, role.capacity?, role.tags)));
+    Some(Swap::new(replacement.old_node_id, replacement.new_node_id?, role))
+}
+
+/// On the Writer: the next actions of another site's replacement, or why it waits.
+pub(super) fn serve(
+    survey: &Survey,
+    observation: &Observation,
+    factor: usize,
+    now: Time,
+) -> Result<Vec<Action>, String> {
+    let (own, garage) = (&survey.record.own, &observation.garage);
+    let Some(core) = garage.core.as_ref().ok().filter(|_| own.role == Some(SiteRole::Writer)) else {
+        return Ok(Vec::new());
+    };
+    // An outdated report may still name a swap that has ended.
+    let is_open = |swap: &Swap| core.layout.roles.contains_key(&swap.old) || evaluate::settled(core).is_err();
+    let open = |site: &&SiteReport| site.swap.clone().filter(is_open);
+    let Some((site, Swap { old, new, role, .. })) =
+        survey.voters().into_iter().find_map(|site| Some((site, open(&site)?)))
+    else {
+        return Ok(Vec::new());
+    };
+    if let Some(why) = survey.not_read().or_else(|| survey.conflict()) {
+        return Err(why);
+    }
+    if ![old, new].iter().all(|id| site.nodes.contains(id) && !own.nodes.contains(id)) {
+        return Err(format!("{} asks to swap an identity that is not its own", site.title()));
+    }
+    let address = core.nodes.get(&new).and_then(|node| node.addr);
+    let process = address
+        .map(|rpc| NewProcess { id: new, rpc })
+        .ok_or_else(|| format!("the new node {} is not connected", new.short()));
+    let swap = swap::Swap { now, garage, name: "", factor, process };
+    let step = match role {
+        _ if !core.layout.roles.contains_key(&old) => swap.step(&swap::Intent::adopted(old, new)),
+        Some((zone, capacity, tags)) if site.held_turn().is_some_and(|turn| own.votes.contains(&turn.id)) => {
+            swap.apply_with(old, Role { zone, capacity: Some(capacity), tags })
+        }
+        _ => return Ok(Vec::new()),
+    };
+    match step {
+        Ok(step) if step.why.0 != IdentityReplacedReason::SettlingBlocked => Ok(step.actions),
+        Ok(swap::SwapStep { why: (_, why), .. }) | Err((_, why)) => Err(why),
+    }
+}

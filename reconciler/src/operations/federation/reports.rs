@@ -1,0 +1,53 @@
+//! F11: the sites' reports as entries of the ledger. Each site has one entry, which it overwrites.
+
+use holdfast_crds::federation::SiteReport;
+use holdfast_crds::names::h32;
+
+use crate::garage::ledger::{Entry, Stored};
+use crate::observe::Layout;
+
+const KIND: &str = "site";
+
+/// A report, and the ID of the token that holds it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Published {
+    pub(super) token: String,
+    pub(super) report: SiteReport,
+}
+
+/// A change to the ledger.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Write {
+    Create(Entry),
+    /// Unlike a deletion and a new entry, it leaves no tombstone.
+    Overwrite(String, Entry),
+    Delete(String),
+}
+
+/// A report that cannot be read is left out, so its nodes belong to no site.
+pub(super) fn read(ledger: &[Stored]) -> Vec<Published> {
+    let read = |stored: &Stored| {
+        let report: SiteReport = serde_json::from_str(&stored.entry.value).ok()?;
+        (report.id == stored.entry.subject).then(|| Published { token: stored.token.clone(), report })
+    };
+    ledger.iter().filter(|stored| stored.entry.kind == KIND).filter_map(read).collect()
+}
+
+pub(super) fn entry(report: &SiteReport) -> Entry {
+    let value = serde_json::json!(report).to_string();
+    Entry { cluster: report.name.clone(), kind: KIND.to_owned(), subject: report.id.clone(), value }
+}
+
+/// The writes that leave `report` as the only one of these entries. A write whose answer was lost can have left several.
+pub(super) fn writes(report: &SiteReport, own: &[Published]) -> Vec<Write> {
+    let Some((kept, others)) = own.split_first() else { return vec![Write::Create(entry(report))] };
+    let overwrite = (kept.report != *report).then(|| Write::Overwrite(kept.token.clone(), entry(report)));
+    overwrite.into_iter().chain(others.iter().map(|it| Write::Delete(it.token.clone()))).collect()
+}
+
+/// Differs between two layouts with one version, also if only their tags do.
+pub(super) fn digest(layout: &Layout) -> String {
+    let roles = layout.roles.iter().map(|(id, role)| (id, &role.zone, role.capacity, &role.tags));
+    let topology = crate::proof::topology_hash(layout);
+    h32(&serde_json::json!([roles.collect::<Vec<_>>(), topology]).to_string())
+}
