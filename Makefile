@@ -167,7 +167,7 @@ soak-replacements:
 	tests/suite.sh smoke replace_disk content service_faults
 
 soak-removals:
-	tests/suite.sh removal federation
+	tests/suite.sh removal federation federation_turns
 
 soak-refills:
 	HOLDFAST_POOL=1 tests/suite.sh service service_faults refill

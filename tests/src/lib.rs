@@ -6,6 +6,7 @@
 pub mod admission_api;
 pub mod admission_cases;
 pub mod agent;
+pub mod balancer;
 pub mod bed;
 pub mod chart;
 pub mod claims;

@@ -16,6 +16,7 @@ mod content;
 mod disk_failures;
 mod factor;
 mod federation;
+mod federation_turns;
 mod flux;
 mod kubelet;
 mod kubelet_claims;
@@ -57,6 +58,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("smoke", smoke::suite()),
         ("admission", admission::suite()),
         ("federation", federation::suite()),
+        ("federation_turns", federation_turns::suite()),
         ("kubelet_claims", kubelet_claims::suite()),
         ("operate", operate::suite()),
         ("factor", factor::suite()),
