@@ -29,7 +29,7 @@ pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
         };
         let is_current = !federation.is_skipped(site)
             && site.reported_at.is_some_and(|at| now.as_second() - at.as_second() <= OUTDATED_SECONDS);
-        let if_current =
+        let or_unknown =
             |cell: Cell| if is_current { cell } else { Cell("unknown".to_owned(), Some(Urgency::Waiting)) };
         let verified = site.verified_at.filter(|_| site.layout_digest == federation.own.layout_digest);
         vec![
@@ -38,8 +38,8 @@ pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
             site.role.map_or_else(|| "-".to_owned(), |role| format!("{role:?}")).into(),
             site.nodes.len().to_string().into(),
             site.layout_version.to_string().into(),
-            if_current(Cell::from(if site.caught_up { "yes" } else { "no" })),
-            if_current(verified.map_or_else(
+            or_unknown(Cell::from(if site.caught_up { "yes" } else { "no" })),
+            or_unknown(verified.map_or_else(
                 || Cell("no".to_owned(), Some(Urgency::Waiting)),
                 |at| format!("{} ago", ago(at)).into(),
             )),
@@ -121,6 +121,8 @@ impl TurnRequest {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+
     use serde_json::Value;
 
     use super::*;

@@ -23,7 +23,7 @@ const MEMBER: &str = "store-storage-0";
 
 pub fn suite() -> Suite {
     Suite::sequence(
-        bed::Options::default(),
+        bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Ci, the_sites_form_from_manifests_and_reconnect_when_all_pods_have_new_addresses),
             test!(Ci, drains_on_all_sites_at_once_fail_no_request),
@@ -107,7 +107,7 @@ async fn rollouts_on_two_sites_take_turns(bed: Arc<Bed>) -> TestResult {
         })
         .await
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }
 
 /// Gives a Node new volumes, and replaces those of its member.
@@ -163,7 +163,7 @@ async fn the_dead_disk_of_a_follower_is_replaced(bed: Arc<Bed>) -> TestResult {
         assert_eq!(federation.layout().await?, layout);
         Ok(())
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }
 
 /// Checks for longer than a turn needs to change hands that a site allows no disruption.
@@ -205,7 +205,7 @@ async fn a_site_that_is_cut_off_keeps_its_turn_until_it_is_declared_gone(bed: Ar
         assert!(!says(east, READY, "Coordinated", "3 sites").await?.contains("skipped"));
         request_turn(west, None).await
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }
 
 async fn a_site_that_is_cut_off_while_it_asks_gets_the_turn_only_when_it_is_back(
@@ -231,7 +231,7 @@ async fn a_site_that_is_cut_off_while_it_asks_gets_the_turn_only_when_it_is_back
         says(south, ALLOWED, "AllCaughtUp", "This site has the turn").await?;
         request_turn(south, None).await
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }
 
 async fn working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_of_all_sites(
@@ -250,7 +250,7 @@ async fn working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_
         south.wait_for("release").await?;
         replace_disk(federation, south, "south-1", "").await
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }
 
 async fn a_second_writer_and_a_site_that_does_not_fit_are_named_and_change_nothing(
@@ -274,7 +274,7 @@ async fn a_second_writer_and_a_site_that_does_not_fit_are_named_and_change_nothi
         north.kubectl("delete garagecluster store --timeout=5m").await?;
 
         // Its claims stay, so this is another GarageCluster.
-        north.site.name = "other".to_owned();
+        "other".clone_into(&mut north.site.name);
         north.site.claim_nodes = vec!["north-2".to_owned()];
         north.site.spec["replication"] = json!({"factor": 3});
         sites::apply(&north, "6b").await?;
@@ -283,5 +283,5 @@ async fn a_second_writer_and_a_site_that_does_not_fit_are_named_and_change_nothi
         assert_eq!(federation.layout().await?, layout);
         Ok(())
     };
-    federation.under_load(step).await
+    federation.under_load(Box::pin(step)).await
 }

@@ -202,12 +202,12 @@ pub(super) fn addresses(site: &Site, view: &KubernetesView) -> BTreeMap<String, 
             .unwrap_or(Address::None)
     };
     let mut all: BTreeMap<String, Address> = members(view).map(|node| (node.name_any(), own(node))).collect();
-    let (spec, size) = (&view.cluster.spec, all.len());
+    let (spec, count) = (&view.cluster.spec, all.len());
     let mut without: Vec<&mut Address> =
         all.values_mut().filter(|address| **address == Address::None).collect();
     // Several members that advertised one address would send their peers to each other.
     if let [only] = without.as_mut_slice()
-        && size >= group_size(spec)
+        && count >= group_size(spec)
         && !view.cluster.has_dormant_federation_fields()
     {
         let address = given(spec.network.as_ref().and_then(|network| network.rpc_public_addr.as_ref()));

@@ -291,7 +291,9 @@ async fn decide(
             timings: &settings.timings,
         };
         let decision = federation::step(&input, &mut pools.actions, &mut maintenance, Time::new(now));
-        disruption.iter_mut().for_each(|step| federation_io::restrict(&decision, step));
+        if let Some(step) = &mut disruption {
+            federation_io::restrict(&decision, step);
+        }
         (sites, decision)
     });
     if let Some(guard) = &pools.eviction {
@@ -372,7 +374,7 @@ fn plan_budgets(
     if let Some(step) = disruption.as_deref_mut().filter(never) {
         guard.note_blocked_drains(&mut step.condition.message);
     }
-    if let Some((step, what)) = disruption.as_deref_mut().zip(awaiting_proof) {
+    if let Some((step, what)) = disruption.zip(awaiting_proof) {
         step.condition.message = format!(
             "{}; evictions wait until the proof for {} has completed, or you cancel that",
             step.condition.message,

@@ -102,13 +102,12 @@ async fn token(shared: &Shared, view: &KubernetesView, entry: &RemoteCluster) ->
     let source = entry.connection.admin_token_secret_ref.iter().chain(own).find(|it| !it.name.is_empty());
     let SecretKeyRef { name, key, .. } = source.ok_or("no adminTokenSecretRef is set")?;
     let key = if key.is_empty() { "admin-token" } else { key };
-    let secret = match view.secrets.get(name) {
-        Some(secret) => Some(secret.clone()),
-        None => {
-            let namespace = view.cluster.namespace().unwrap_or_default();
-            let api: Api<KubernetesSecret> = Api::namespaced(shared.context.client.clone(), &namespace);
-            load::read_by_name(&api, BTreeSet::from([name.clone()])).await?.pop().map(|(_, secret)| secret)
-        }
+    let secret = if let Some(secret) = view.secrets.get(name) {
+        Some(secret.clone())
+    } else {
+        let namespace = view.cluster.namespace().unwrap_or_default();
+        let api: Api<KubernetesSecret> = Api::namespaced(shared.context.client.clone(), &namespace);
+        load::read_by_name(&api, BTreeSet::from([name.clone()])).await?.pop().map(|(_, secret)| secret)
     };
     let secret = secret.ok_or_else(|| format!("Secret {name} does not exist"))?;
     let token = secret.data.as_ref().and_then(|data| std::str::from_utf8(&data.get(key)?.0).ok());

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use holdfast_crds::conditions::FederationReason as Reason;
+use holdfast_crds::federation::SiteReport;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::tag;
 use holdfast_crds::spec::SiteRole;
@@ -13,7 +14,7 @@ use super::probe::{Probe, Remote};
 use super::report::Findings;
 use super::survey::Survey;
 use crate::garage::{Dialed, Endpoint};
-use crate::observe::{Core, Observation, evaluate};
+use crate::observe::{Core, Observation, Role, evaluate};
 
 /// The most members that dial in one round. Garage passes the addresses on to the others.
 const MAX_DIALING: usize = 4;
@@ -162,14 +163,17 @@ impl Connector<'_> {
         self.probes.iter().filter_map(|probe| Some((probe, probe.answer.as_ref().ok()?)))
     }
 
+    /// Its role in our layout, or else in that of another site.
+    fn role_of(&self, id: NodeId) -> Option<&Role> {
+        let own = self.core().map(|core| &core.layout);
+        own.into_iter()
+            .chain(self.probes.iter().filter_map(Probe::layout))
+            .find_map(|layout| layout.roles.get(&id))
+    }
+
     /// The entry of `spec.remoteClusters` for the site of this node.
     fn site_of(&self, id: NodeId) -> Option<&Probe> {
-        let layouts = self
-            .core()
-            .map(|core| &core.layout)
-            .into_iter()
-            .chain(self.probes.iter().filter_map(Probe::layout));
-        let zone = layouts.filter_map(|layout| layout.roles.get(&id)).map(|role| &role.zone).next();
+        let zone = self.role_of(id).map(|role| &role.zone);
         let by_zone = self.probes.iter().find(|probe| Some(&probe.entry.zone) == zone);
         by_zone.or_else(|| self.remotes().find(|(_, it)| it.nodes.contains_key(&id)).map(|(probe, _)| probe))
     }
@@ -178,12 +182,7 @@ impl Connector<'_> {
     fn addresses(&self, id: NodeId) -> BTreeSet<String> {
         let view = &self.observation.kubernetes;
         let network = view.cluster.spec.network.as_ref();
-        let layouts = self
-            .core()
-            .map(|core| &core.layout)
-            .into_iter()
-            .chain(self.probes.iter().filter_map(Probe::layout));
-        let role = layouts.filter_map(|layout| layout.roles.get(&id)).next();
+        let role = self.role_of(id);
         let tags = role.map(|role| role.tags.as_slice()).unwrap_or_default();
         let states =
             || self.remotes().filter_map(|(_, remote)| remote.nodes.get(&id)).filter(|node| node.is_up);
@@ -228,7 +227,7 @@ impl Connector<'_> {
     fn report_down(&self, id: NodeId, findings: &mut Findings) {
         let (record, probe) = (&self.survey.record, self.site_of(id));
         let report = record.others.iter().find(|site| site.nodes.contains(&id));
-        let site = report.map(|it| it.title()).or_else(|| probe.map(Probe::title));
+        let site = report.map(SiteReport::title).or_else(|| probe.map(Probe::title));
         let node = format!("node {} of {}", id.short(), site.as_deref().unwrap_or("another site"));
         if report.is_some_and(|site| {
             site.held_turn().is_some() && !self.survey.is_silent(site) && !record.is_skipped(site)

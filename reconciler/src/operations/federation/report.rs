@@ -39,7 +39,9 @@ impl Findings {
         for (key, error) in
             [(UNMANAGED_NODES, cluster.unmanaged_nodes().err()), (SKIP_SITE, cluster.skipped_sites().err())]
         {
-            error.into_iter().for_each(|error| invalid(format!("{key}: {error}")));
+            if let Some(error) = error {
+                invalid(format!("{key}: {error}"));
+            }
         }
         for entry in probe::entries(cluster) {
             if let Err(error) = entry.connection.admin_api_endpoint.parse::<AdminUrl>() {

@@ -99,7 +99,7 @@ impl Survey {
         };
         match (core, sources.ledger) {
             _ if view.garage_nodes.is_none() => {
-                survey.unread = Some("the GarageNodes could not be read".to_owned())
+                survey.unread = Some("the GarageNodes could not be read".to_owned());
             }
             (Some(core), Ok(ledger)) => survey.read_ledger(sources, core, ledger),
             (_, Err(why)) => survey.unread = Some(why.to_owned()),
@@ -161,7 +161,7 @@ impl Survey {
         }
         let reported =
             self.voters().into_iter().find(|it| it.layout_version == version && it.layout_digest != digest);
-        let probed = probes.iter().find(|probe| {
+        let answered = probes.iter().find(|probe| {
             probe.layout().is_some_and(|it| {
                 it.version == version
                     && reports::digest(it) != digest
@@ -171,7 +171,7 @@ impl Survey {
                         .any(|id| core.layout.roles.contains_key(id) || evaluate::is_up(core, *id))
             })
         });
-        self.split_from = reported.map(SiteReport::title).or_else(|| probed.map(Probe::title));
+        self.split_from = reported.map(SiteReport::title).or_else(|| answered.map(Probe::title));
 
         let Federation { own, others, coordinated, .. } = &mut self.record;
         (own.layout_version, own.layout_digest) = (version, digest);

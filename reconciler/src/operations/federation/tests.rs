@@ -175,7 +175,7 @@ impl Case {
             actions.iter().any(|it| matches!(it, Action::ApplyLayout { .. } | Action::CreateLayout { .. }));
         self.told = observation.garage.other_sites;
         self.world.edit(Kind::GarageCluster, NAME, |cluster| {
-            cluster["status"]["federation"] = json!(decision.record)
+            cluster["status"]["federation"] = json!(decision.record);
         });
         decision
     }
