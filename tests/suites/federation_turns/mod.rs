@@ -154,10 +154,11 @@ async fn the_dead_disk_of_a_follower_is_replaced(bed: Arc<Bed>) -> TestResult {
             "{blocks:?} {refilled:?}"
         );
         let (east, layout) = (&federation.east, federation.layout().await?);
-        says(east, READY, "Coordinated", "was replaced; set its spec.nodeId").await?;
+        let new = west.site.identity(&bed, MEMBER).await?;
+        says(east, READY, "Coordinated", &format!("was replaced; set its spec.nodeId to {new}")).await?;
         let nodes = east.kubectl("get garagenodes -o name").await?;
         let node = nodes.lines().find(|it| it.contains("remote-west")).unwrap();
-        let patch = json!({"spec": {"nodeId": west.site.identity(&bed, MEMBER).await?}});
+        let patch = json!({"spec": {"nodeId": new}});
         east.kubectl(&format!("patch {node} --type=merge --patch {patch}")).await?;
         east.kubectl(&format!("wait {node} --for=condition=Ready --timeout=5m")).await?;
         assert_eq!(federation.layout().await?, layout);

@@ -59,6 +59,9 @@ pub struct SiteReport {
     pub name: String,
     /// Its `spec.zone`.
     pub zone: String,
+    /// The zones that the roles of its members should have.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub zones: BTreeSet<String>,
     /// Its `siteRole`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<SiteRole>,

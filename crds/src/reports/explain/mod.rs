@@ -763,7 +763,7 @@ table! {
             "Nothing.";
         SitesNotVerified False Waiting
             "A site has no valid proof of the current layout."
-            "Run `kubectl holdfast verify` on each site in the message, unless a proof is running there.";
+            "Request a proof on each site in the message, unless one is running there.";
         UnmanagedNodes False Waiting
             "Every site that reports is verified, but no proof covers the storage nodes in the message."
             "Keep the old disk after a replacement, until you have verified those nodes by other means.";

@@ -1,9 +1,12 @@
 //! F19: external GarageNodes, with which the Writer is told the roles of other sites. Pure.
 
+use std::collections::BTreeSet;
+
 use holdfast_crds::conditions::{Condition, ConditionType, FederationReason as Reason, NodeReadyReason};
+use holdfast_crds::federation::SiteReport;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::previous::NODE_FINALIZER;
-use holdfast_crds::names::{label, tag};
+use holdfast_crds::names::{h16, label, tag};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::spec::SiteRole;
 use holdfast_crds::status::Time;
@@ -76,9 +79,28 @@ fn wanted(node: &GarageNode, survey: &Survey, core: &Core) -> Result<StagedChang
         );
         return Err((Reason::ZoneUsedTwice, why));
     }
-    let mut tags: Vec<String> =
-        spec.tags.iter().filter(|it| !it.starts_with(tag::RPC_ADDRESS)).cloned().collect();
-    tags.push(format!("{}{address}", tag::RPC_ADDRESS));
+    let is_contradicted = |site: &&SiteReport| {
+        site.nodes.contains(&id) && !site.zones.is_empty() && !site.zones.contains(&spec.zone)
+    };
+    if let Some(site) = survey
+        .record
+        .others
+        .iter()
+        .find(is_contradicted)
+        .filter(|_| current.is_none_or(|role| role.zone != spec.zone))
+    {
+        return Err(invalid(&format!(
+            "has the zone {}, which no member of {} has; correct its spec.zone",
+            spec.zone,
+            site.title()
+        )));
+    }
+    let is_address = |tag: &String| tag.starts_with(tag::RPC_ADDRESS);
+    let mut tags: Vec<String> = spec.tags.iter().filter(|it| !is_address(it)).cloned().collect();
+    // A role without an address belongs to a member that has no fixed one, or was assigned by hand.
+    if current.is_none_or(|role| role.tags.iter().chain(&spec.tags).any(is_address)) {
+        tags.push(format!("{}{address}", tag::RPC_ADDRESS));
+    }
     let mut role = Role { zone: spec.zone.clone(), capacity: Some(capacity), tags };
     if let Some(current) = current.filter(|current| covers(current, &role)) {
         role.clone_from(current);
@@ -93,6 +115,13 @@ fn is_replaced(id: NodeId, survey: &Survey, core: &Core) -> bool {
     let is_swapped =
         survey.record.others.iter().any(|site| site.swap.as_ref().is_some_and(|swap| swap.old == id));
     is_swapped || survey.retired.contains(&id) && !core.layout.roles.contains_key(&id)
+}
+
+/// The only identity in the zone of this GarageNode that no GarageNode names.
+fn successor(node: &GarageNode, view: &KubernetesView, core: &Core) -> Option<NodeId> {
+    let of_zone = core.layout.roles.iter().filter(|(_, role)| role.zone == node.spec.zone).map(|(id, _)| *id);
+    let mut undeclared = of_zone.filter(|id| declared(view).all(|it| it.spec.node_id != Some(*id)));
+    undeclared.next().filter(|_| undeclared.next().is_none())
 }
 
 fn storage(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
@@ -133,11 +162,14 @@ pub(super) fn follow(
         let connected = id.is_some_and(|id| evaluate::is_up(core, id));
         let twin = storage(view).find(|it| it.spec.node_id == id && it.name_any() != name);
         let twin = twin.map(|it| {
-            format!("the external GarageNodes {name} and {} name one identity; delete one", it.name_any())
+            let (one, other) = (name.clone().min(it.name_any()), name.clone().max(it.name_any()));
+            format!("the external GarageNodes {one} and {other} name one identity; delete the older one, which removes no role")
         });
         let ready = if id.is_some_and(|id| is_replaced(id, survey, core)) {
+            let new =
+                successor(node, view, core).map_or_else(|| "the new one".to_owned(), |id| id.to_string());
             let why = format!(
-                "the identity of the external GarageNode {name} was replaced; set its spec.nodeId to the new one"
+                "the identity of the external GarageNode {name} was replaced; set its spec.nodeId to {new}"
             );
             findings.remark(why.clone());
             Condition::no(NodeReadyReason::NotInLayout, why)
@@ -176,6 +208,14 @@ pub(super) fn follow(
     actions
 }
 
+/// The zones that the members' roles should have; `None` while the members cannot be read.
+pub(super) fn zones(input: &site::Input<'_>, now: Time) -> Option<BTreeSet<String>> {
+    let zones = backend::with_site(input, now.timestamp(), |site| {
+        site.members.all.values().filter_map(|member| Some(member.role.as_ref().ok()?.zone.clone())).collect()
+    });
+    zones.ok()
+}
+
 /// On a site that is not the Writer: the List of external GarageNodes for the members whose roles are missing or outdated.
 pub(super) fn for_writer(
     survey: &Survey,
@@ -199,8 +239,9 @@ pub(super) fn for_writer(
                 .advertised_address
                 .clone()
                 .or_else(|| Some(member.process.as_ref()?.rpc.to_string()))?;
-            (!is_current)
-                .then(|| (current.is_none(), member.name.to_string(), object(&cluster, id, role, &address)))
+            let (name, zone) = (member.name.to_string(), &survey.record.own.zone);
+            let object = object(&cluster, &object_name(zone, &name), id, role, &address);
+            (!is_current).then_some((current.is_none(), name, object))
         };
         members.filter_map(describe).collect::<Vec<_>>()
     });
@@ -222,16 +263,21 @@ pub(super) fn for_writer(
     Some(list)
 }
 
-fn object(cluster: &str, id: NodeId, role: &Role, address: &str) -> Value {
+/// It does not depend on the identity, so that a later object for the same member replaces the earlier one.
+fn object_name(zone: &str, member: &str) -> String {
+    let readable: String =
+        zone.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).take(40).collect();
+    format!("remote-{readable}-{:.8}", h16(&format!("{zone} {member}")))
+}
+
+fn object(cluster: &str, name: &str, id: NodeId, role: &Role, address: &str) -> Value {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    let zone: String =
-        role.zone.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).take(40).collect();
     json!({
         "apiVersion": Kind::GarageNode.api_version(), "kind": Kind::GarageNode.as_str(),
-        "metadata": {"name": format!("remote-{zone}-{:.8}", id.short())},
+        "metadata": {"name": name},
         "spec": {
             "clusterRef": {"name": cluster}, "nodeId": id, "zone": role.zone, "capacity": role.capacity.map(Quantity::from_bytes),
-            "tags": role.tags.iter().filter(|it| !it.starts_with(tag::RPC_ADDRESS)).collect::<Vec<_>>(),
+            "tags": role.tags,
             "external": {"address": host.trim_matches(['[', ']']), "port": port.parse().unwrap_or(DEFAULT_PORT)},
         },
     })

@@ -134,6 +134,7 @@ pub(crate) fn step(
     let dials =
         connect::Connector { observation, survey, probes, attempts, endpoints, factor }.plan(&mut findings);
     let actions = external::follow(survey, observation, now, &mut findings);
+    record.own.zones = external::zones(input.site, now).unwrap_or(record.own.zones);
     record.for_writer = external::for_writer(survey, input.site, now, &mut findings);
 
     let guarded = layout::guard(survey, observation, probes, of_site, maintenance);

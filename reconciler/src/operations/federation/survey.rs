@@ -57,6 +57,8 @@ pub(crate) struct Survey {
     pub(super) retired: BTreeSet<NodeId>,
     /// The first site with another layout of the same version.
     pub(super) split_from: Option<String>,
+    /// A storage node of another site that has not answered in this reconcile. Garage shows it as up for a minute or more.
+    unanswered: Option<NodeId>,
     /// A report from before this time is outdated.
     oldest: Time,
 }
@@ -95,6 +97,7 @@ impl Survey {
             uncovered: BTreeSet::new(),
             retired: BTreeSet::new(),
             split_from: None,
+            unanswered: None,
             oldest: now.plus_seconds(-3 * super::heartbeat(sources.timings)),
         };
         match (core, sources.ledger) {
@@ -108,6 +111,8 @@ impl Survey {
         if let Some(core) = core {
             survey.compare(core, sources.probes);
         }
+        let mut elsewhere = survey.storage.difference(&survey.record.own.nodes).copied();
+        survey.unanswered = elsewhere.find(|id| !matches!(garage.workers.get(id), Some(Ok(_))));
         survey
     }
 
@@ -213,8 +218,9 @@ impl Survey {
     pub(super) fn not_coordinated(&self) -> Option<String> {
         let all: Vec<String> = self.uncovered.iter().take(super::NAMED).map(NodeId::to_string).collect();
         Some(format!(
-            "no site reports on storage node {}. Run this release on its site or, if no site runs it, set the annotation \
-             {UNMANAGED_NODES}={}",
+            "no site has reported on {}, such as {}. A site that has just joined reports within a minute, and one with an \
+             earlier release needs an upgrade. Only for nodes that no site runs, set the annotation {UNMANAGED_NODES}={}",
+            holdfast_crds::units::count(self.uncovered.len(), "storage node"),
             self.uncovered.first()?.short(),
             all.join(",")
         ))
@@ -274,7 +280,7 @@ impl Survey {
         let holder = self.record.holder().filter(|(site, _)| site.id != own.id);
         Some(match (holder, missing) {
             (Some((site, turn)), _) => format!("{} has had the turn since {}", site.title(), turn.since),
-            (None, Some(site)) => format!("{} has not voted for a turn of this site yet", site.title()),
+            (None, Some(site)) => self.waits_for(site, "has not voted for a turn of this site yet"),
             (None, None) => "this site is getting the turn".to_owned(),
         })
     }
@@ -284,7 +290,22 @@ impl Survey {
         let mut sites = self.voters().into_iter().filter(|site| self.has_storage(site));
         let site =
             sites.find(|site| !site.caught_up || site.layout_digest != self.record.own.layout_digest)?;
-        Some(format!("{} has not reported that it has caught up; see its DisruptionAllowed", site.title()))
+        Some(self.waits_for(site, "has not reported that it has caught up; see its DisruptionAllowed"))
+    }
+
+    /// What a site has yet to do, unless its silence is the cause.
+    fn waits_for(&self, site: &SiteReport, what: &str) -> String {
+        let what = if self.is_silent(site) {
+            "has stopped reporting; check its operator, and see FederationReady"
+        } else {
+            what
+        };
+        format!("{} {what}", site.title())
+    }
+
+    /// F15: why no member may go down even in a turn.
+    fn not_answered(&self) -> Option<String> {
+        self.unanswered.map(|id| format!("storage node {} of another site does not answer", id.short()))
     }
 
     /// F15: why the federation does not let this site drain, reboot or restart a member that runs.
@@ -295,6 +316,7 @@ impl Survey {
         let is_used = self.record.own.turn.as_ref().is_some_and(|turn| turn.phase == TurnPhase::Used);
         (self.lagging_site())
             .or_else(|| self.lacks_turn())
+            .or_else(|| self.not_answered())
             .or_else(|| is_used.then(|| "this site has used its turn, and must ask for the next".to_owned()))
     }
 
@@ -343,7 +365,7 @@ impl Survey {
         OtherSites {
             nodes: elsewhere.copied().collect(),
             is_coordinated: self.takes_turns(),
-            lacks_turn: self.lacks_turn(),
+            lacks_turn: self.lacks_turn().or_else(|| self.not_answered()),
             lacks_writer: self.conflict().or_else(|| self.no_writer()),
             proof: Some(self.proof_of_others()),
             doubted: voters

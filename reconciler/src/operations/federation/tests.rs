@@ -46,7 +46,9 @@ impl Case {
         let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
         world.settle();
         world.layout.roles.insert(id(WEST), role("west"));
+        world.queues = [0x11, 0x22, 0x33, WEST, NEW].map(|node| (id(node), 0)).into();
         let mut west = SiteReport::default();
+        west.zones = ["west".to_owned()].into();
         (west.id, west.name, west.zone) = ("uid".to_owned(), "objects/store".to_owned(), "west".to_owned());
         (west.role, west.nodes, west.caught_up) = (Some(SiteRole::Follower), [id(WEST)].into(), true);
         (west.layout_version, west.layout_digest) = (world.layout.version, reports::digest(&world.layout));
@@ -303,6 +305,7 @@ fn a_conflict_stops_changes_of_the_layout_even_in_a_turn(
 #[rstest]
 #[case::own_zone(json!({"zone": "rack-1"}), Reason::ZoneUsedTwice)]
 #[case::own_member(json!({"nodeId": id(0x11)}), Reason::ConfigurationInvalid)]
+#[case::mistyped_zone(json!({"nodeId": id(WEST), "zone": "wset"}), Reason::ConfigurationInvalid)]
 #[case::no_capacity(json!({"capacity": null}), Reason::ConfigurationInvalid)]
 #[case::port_in_the_address(json!({"external": {"address": "north.example:3901"}}), Reason::ConfigurationInvalid)]
 fn an_invalid_external_node_is_named_and_gets_no_role(#[case] spec: Value, #[case] reason: Reason) {
@@ -334,6 +337,7 @@ fn an_upgrade_assigns_no_role_that_the_earlier_release_ignored() {
 #[case::reports_unread(|case: &mut Case| case.is_ledger_read = false)]
 #[case::report_gone(|case: &mut Case| case.others.clear())]
 #[case::other_site_behind(|case: &mut Case| case.others[0].caught_up = false)]
+#[case::other_node_does_not_answer(|case: &mut Case| case.world.queues.retain(|node, _| *node != id(WEST)))]
 #[case::member_went_down(|case: &mut Case| case.local.is_caught_up = false)]
 #[case::status_lost(|case: &mut Case| case.edit(&json!({"status": {"federation": null}})))]
 fn a_cordoned_node_gets_the_turn_until_anything_changes(#[case] change: fn(&mut Case)) {
@@ -460,7 +464,6 @@ fn the_writer_swaps_an_identity_of_another_site_only_in_the_turn_of_that_site() 
     case.others[0].nodes.insert(id(NEW));
     case.others[0].swap = Some(Swap::new(id(WEST), id(NEW), Some(("west".to_owned(), 1 << 30, Vec::new()))));
     case.others[0].turn = Some(Turn::new("theirs", case.now));
-    case.world.queues = [0x11, 0x22, 0x33, NEW].map(|node| (id(node), 0)).into();
     case.step();
     case.wait(150);
     assert_eq!((case.step().record.own.votes.len(), case.step().swap), (1, Vec::new()));
@@ -534,4 +537,17 @@ fn the_disk_replacement_of_another_site_starts_a_proof_unless_there_is_a_recent_
     assert_eq!(due(&mut case), None);
     case.others[0].needs_proofs_since = Some(case.now);
     assert_eq!(due(&mut case).is_some_and(|due| due.since > started), is_due);
+}
+
+#[rstest]
+#[case::only_in_the_object(json!([]), true)]
+#[case::fixed(json!(["rpc-address:north.example:3901"]), false)]
+fn a_role_without_an_address_gets_one_only_if_the_member_has_a_fixed_one(
+    #[case] tags: Value,
+    #[case] stays: bool,
+) {
+    let mut case = Case::new();
+    case.declare(WEST, &json!({"zone": "west", "tags": tags}));
+    case.step();
+    assert_eq!(case.told.roles[0].role == Some(role("west")), stays);
 }
