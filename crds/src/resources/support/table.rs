@@ -68,13 +68,17 @@ fn has_other_type(object: &Value) -> bool {
     matches!(object["spec"]["publicEndpoint"]["type"].as_str(), Some("ExternalIP" | "Headless"))
 }
 
-/// Whether several members of the default group have no address of their own.
-fn shares_an_address(object: &Value) -> bool {
+/// F22: whether no member would advertise the addresses of the GarageCluster, because they are shared or are only for claims.
+fn advertises_nothing(object: &Value) -> bool {
     let (storage, endpoint) = (&object["spec"]["storage"], &object["spec"]["publicEndpoint"]);
-    has_default_group(object)
-        && storage["replicas"] != 1
-        && storage["rpcPublicAddr"].as_str().is_none_or(str::is_empty)
-        && !(endpoint["type"] == "LoadBalancer" && endpoint["loadBalancer"]["perNode"] == true)
+    let is_per_node = endpoint["type"] == "LoadBalancer" && endpoint["loadBalancer"]["perNode"] == true;
+    if has_default_group(object) {
+        storage["replicas"] != 1
+            && storage["rpcPublicAddr"].as_str().is_none_or(str::is_empty)
+            && !is_per_node
+    } else {
+        !runs_members(object) || has_pools(object) || is_per_node
+    }
 }
 
 fn has_pools(object: &Value) -> bool {
@@ -125,7 +129,8 @@ const EMPTY_DIR: &str =
 const CLAIM_TEMPLATE: &str = "claims are created without it; use the other fields of the volume";
 const ATTRIBUTES_CLASS: &str =
     "existing claims keep their class, and new claims get none; set it on the claims";
-const PUBLIC_ENDPOINT: &str = "no member advertises this endpoint; use the type LoadBalancer, with perNode if there are several members";
+const PUBLIC_ENDPOINT: &str = "no member advertises this endpoint; use the type LoadBalancer with perNode for the default group, or a \
+                               pool's network.rpcPublicAddrTemplate";
 const OTHER_KUBERNETES: &str = "the operator works only in its own Kubernetes cluster; remove the field";
 const JOURNALD: &str =
     "Garage exits without the journal's socket, which its Pod does not have; remove the field";
@@ -230,14 +235,14 @@ pub static CLUSTER: &[Row] = &[
     )
     .only_if(has_gateways),
     breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT)
-        .when("for ExternalIP, Headless, or one address for several members", |it| has_other_type(it) || shares_an_address(it)),
+        .when("for ExternalIP, Headless, pools, or one address for several members", |it| has_other_type(it) || advertises_nothing(it)),
     breaks(
         &["network"],
         &["rpcPublicAddr"],
         Any,
-        "several members cannot share one address, so none advertises it; use spec.storage.rpcPublicAddr with {ordinal}",
+        "only a single member on claims advertises this address; use spec.storage.rpcPublicAddr, or a pool's network.rpcPublicAddrTemplate",
     )
-    .when("for several members", shares_an_address),
+    .when("for pools, or several members", advertises_nothing),
     breaks(TOP, &["connectTo"], Present, "together with spec.storage, it makes the operator run no member; remove one of the two")
         .when("with `spec.storage`", has_storage),
     breaks(

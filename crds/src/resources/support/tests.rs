@@ -139,6 +139,10 @@ fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
             "spec.network.rpcPublicAddr!",
         ),
         (json!({"publicEndpoint": {"type": "NodePort"}}), "spec.publicEndpoint!"),
+        (
+            json!({"publicEndpoint": {"type": "LoadBalancer"}, "storage": {"replicas": 0, "nodeLocalPools": [{"name": "fast"}]}}),
+            "spec.publicEndpoint!",
+        ),
         (json!({"admin": {"bindPort": 3903}}), "spec.admin.adminTokenSecretRef!"),
         (json!({"storage": {"data": {"type": "EmptyDir"}}}), "spec.storage.data.type: EmptyDir!"),
         (json!({"layoutManagement": {"minNodesHealthy": 2}}), "spec.layoutManagement.minNodesHealthy"),
