@@ -139,6 +139,8 @@ async fn the_dead_disk_of_a_follower_is_replaced(bed: Arc<Bed>) -> TestResult {
             let blocks = bed.disks.blocks("west-1", &claims::path(set, "data"))?;
             Ok(blocks.iter().map(|block| block.file_name().unwrap().to_owned()).collect())
         };
+        // A node that is down during the turn of its own site is not reported as unreachable.
+        says(west, ALLOWED, "TurnNotRequested", "").await?;
         let (blocks, member) = (names(FIRST)?, west.site.claim_member(&bed, MEMBER).await?);
         bed.signal("west", &member, nix::sys::signal::Signal::SIGSTOP)?;
         bed.disks
