@@ -480,7 +480,7 @@ const NOT_SEEN: &[(&str, &str, &str)] = &[
     ("", "persistentvolumes", "list"),
     ("storage.k8s.io", "storageclasses", "list"),
     ("apps", "daemonsets", "get"),
-    // The Service of a member that is gone, with `publicEndpoint`; the suite `federation_turns` has one.
+    // A Service of `publicEndpoint` that nothing asks for any more; a unit test of the endpoints has one.
     ("", "services", "delete"),
     // The authority is renewed after years; the suite `admission` makes it happen.
     ("", "secrets", "update"),
