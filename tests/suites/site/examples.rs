@@ -31,7 +31,7 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
     assert_eq!(
         sites.count(),
-        3,
+        4,
         "apply the new example here; the suite `kubelet_claims` applies claims.yaml"
     );
     bed.kubectl(&["create", "namespace", "examples"]).await?;
@@ -43,6 +43,12 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
             if ready["reason"] == "NoNodesSelected" { Ok(()) } else { Err(ready.to_string()) }
         })
         .await?;
+
+    // The suite `federation_turns` runs such sites. This one would call the addresses of the example, so it is not stored.
+    let federation = std::fs::read_to_string(workspace().join("examples/federation.yaml"))?;
+    let federation = federation.replace("namespace: objects", "namespace: examples");
+    let dry_run = ["apply", "--server-side", "--dry-run=server", "-f", "-"];
+    assert_eq!(bed.kubectl_with_warnings(&dry_run, Some(&federation)).await?.1, "");
 
     let pool = Pool::new("fast", &["kn-11", "kn-12", "kn-13"]);
     for node in &pool.nodes {
