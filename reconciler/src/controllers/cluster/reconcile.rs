@@ -131,7 +131,7 @@ pub(super) async fn run(
 fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts: &mut Parts) {
     let Some(nodes) = &view.garage_nodes else { return };
     let nodes = nodes.values().map(AsRef::as_ref);
-    let is_dormant = live.cluster.has_dormant_federation_fields();
+    let is_dormant = federation::are_dormant(view);
     let condition = shared
         .settings
         .pools

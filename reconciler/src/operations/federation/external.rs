@@ -128,11 +128,23 @@ fn storage(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
     declared(view).filter(|node| node.spec.gateway != Some(true))
 }
 
+/// F20: whether the external GarageNodes stay without effect, because an earlier release ignored them.
+pub(crate) fn are_dormant(view: &KubernetesView) -> bool {
+    let cluster = &view.cluster;
+    // The releases that ran only pools wrote neither `UnsupportedFields` nor `runsClaimMembers`.
+    let has_only_run_pools = !cluster.spec.node_local_pools().is_empty()
+        && (cluster.status.as_ref())
+            .is_some_and(|it| it.runs_claim_members.is_none() && it.layout_version > Some(0));
+    cluster.has_dormant_federation_fields()
+        || has_only_run_pools
+            && cluster.spec.site_role() == Some(SiteRole::Writer)
+            && storage(view).next().is_some()
+}
+
 /// The roles that the layout should have. A node gets its first one only once it is connected.
 pub(super) fn roles(survey: &Survey, observation: &Observation) -> Vec<StagedChange> {
     let view = &observation.kubernetes;
-    let may_assign =
-        survey.record.own.role == Some(SiteRole::Writer) && !view.cluster.has_dormant_federation_fields();
+    let may_assign = survey.record.own.role == Some(SiteRole::Writer) && !are_dormant(view);
     let Some(core) = observation.garage.core.as_ref().ok().filter(|_| may_assign) else { return Vec::new() };
     let is_due = |id: NodeId| {
         !is_replaced(id, survey, core) && (core.layout.roles.contains_key(&id) || evaluate::is_up(core, id))

@@ -18,6 +18,7 @@ use crate::garage::ledger::Stored;
 use crate::observe::{Layout, NodeState, OtherSites, PeerView, Role};
 use crate::testing::sim::pools::{NAME, NAMESPACE, World, id, now};
 
+const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 const WEST: u8 = 0xee;
 const NEW: u8 = 0xdd;
 
@@ -43,7 +44,10 @@ fn role(zone: &str) -> Role {
 
 impl Case {
     fn new() -> Self {
-        let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+        Self::of(World::on_claims(&NODES))
+    }
+
+    fn of(mut world: World) -> Self {
         world.settle();
         world.layout.roles.insert(id(WEST), role("west"));
         world.queues = [0x11, 0x22, 0x33, WEST, NEW].map(|node| (id(node), 0)).into();
@@ -226,6 +230,31 @@ fn a_node_without_a_role_is_not_dialed_before_its_site_has_answered() {
     assert_eq!((decision.ready.reason, dialed(&decision)), (Reason::SiteUnreachable, BTreeSet::new()));
 }
 
+#[rstest]
+#[case::writer_with_a_layout("Writer", true, false)]
+#[case::writer_without_one("Writer", false, false)]
+#[case::follower_with_a_layout("Follower", true, false)]
+#[case::follower_without_one("Follower", false, true)]
+fn only_a_new_follower_dials_an_undeclared_node_of_a_site_without_a_layout(
+    #[case] role: &str,
+    #[case] has_layout: bool,
+    #[case] dials: bool,
+) {
+    let mut case = Case::new();
+    case.edit(&json!({"spec": {"layoutManagement": {"siteRole": role}}}));
+    let empty = Layout { version: LayoutVersion(0), ..case.layout_of(&[]) };
+    if !has_layout {
+        case.world.layout = empty.clone();
+        case.edit(&json!({"status": {"layoutVersion": null}}));
+        for ordinal in 0..NODES.len() {
+            let name = format!("{NAME}-storage-{ordinal}");
+            case.world.edit(Kind::GarageNode, &name, |node| node["status"]["inLayout"] = false.into());
+        }
+    }
+    case.answer(empty, 3, NEW);
+    assert_eq!(dialed(&case.step()).contains(&(id(NEW), "10.9.0.1:3901")), dials);
+}
+
 #[test]
 fn a_node_with_a_role_is_dialed_at_every_known_address_although_nothing_else_answers() {
     let mut case = Case::new();
@@ -330,6 +359,23 @@ fn an_upgrade_assigns_no_role_that_the_earlier_release_ignored() {
     case.edit(&json!({"metadata": {"generation": 2}}));
     case.step();
     assert_eq!(case.told.roles.len(), 1);
+}
+
+#[rstest]
+#[case::pools_of_a_release_without_that_condition(World::new(&NODES), json!(null), 0)]
+#[case::pools_of_this_release(World::new(&NODES), json!(true), 1)]
+#[case::claims_of_garage_operator(World::on_claims(&NODES), json!(null), 1)]
+fn the_status_shows_whether_a_release_has_ignored_an_external_node_silently(
+    #[case] world: World,
+    #[case] runs_claims: Value,
+    #[case] roles: usize,
+) {
+    let mut case = Case::of(world);
+    case.declare(NEW, &json!({}));
+    case.up.insert(id(NEW));
+    case.edit(&json!({"status": {"runsClaimMembers": runs_claims}}));
+    case.step();
+    assert_eq!((case.told.roles.len(), are_dormant(&case.world.kubernetes())), (roles, roles == 0));
 }
 
 #[rstest]

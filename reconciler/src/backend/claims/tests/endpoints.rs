@@ -51,3 +51,22 @@ fn an_address_of_the_whole_site_is_advertised_only_by_a_single_member() {
         assert_eq!(advertises(&with(&spec, &NODES), "192.0.2.9:30901"), advertised);
     }
 }
+
+#[test]
+fn an_address_that_an_earlier_release_ignored_is_advertised_only_after_a_change_of_the_spec() {
+    let mut world = with(&json!({"storage": {"replicas": 1}}), &NODES);
+    let report = |world: &mut World, generation: i64| {
+        let ignored = json!({"type": "UnsupportedFields", "status": "True", "reason": "FeatureNotRun", "observedGeneration": 7,
+            "message": "members do not advertise this address", "lastTransitionTime": "2026-01-02T03:00:00Z"});
+        world.edit(Kind::GarageCluster, "site-a", |cluster| {
+            json_patch::merge(cluster, &json!({"spec": {"network": {"rpcPublicAddr": "east.example:3901"}}}));
+            cluster["metadata"]["generation"] = generation.into();
+            cluster["status"]["conditions"] = json!([ignored]);
+        });
+        for action in &world.plan().actions {
+            world.perform(action);
+        }
+        advertises(world, "east.example:3901")
+    };
+    assert_eq!((report(&mut world, 7), report(&mut world, 8)), (0, 1));
+}

@@ -160,6 +160,21 @@ fn an_earlier_proof_does_not_answer_the_request() {
 }
 
 #[test]
+fn the_hold_waits_for_another_site_whose_proof_is_older_than_a_day() {
+    let federated = |minute| {
+        let mut world = World::new(CLAIMS).replacing("", Step::Verify).verified(15);
+        let mut federation = holdfast_crds::federation::Federation::default();
+        federation.others.push(holdfast_crds::federation::SiteReport::default());
+        federation.others[0].verified_at = Some(at(minute));
+        world.status["federation"] = json!(federation);
+        world.with_condition("FederationVerified", "True", "AllSitesVerified")
+    };
+    let next = federated(-25 * 60).next(NONE);
+    assert!(matches!(next, Next::Wait(_)) && format!("{next:?}").contains("older than a day"), "{next:?}");
+    assert_eq!(federated(-23 * 60).advance(NONE).record().step, Step::Hold);
+}
+
+#[test]
 fn a_proof_that_is_invalidated_before_the_hold_is_requested_again() {
     let world = World::new(CLAIMS).replacing("", Step::Hold).held("WaitingForProof");
     let asked = world.with_condition("FullyReplicated", "Unknown", "NotVerified").advance(NONE);
