@@ -204,7 +204,7 @@ soak-factor:
 	tests/suite.sh factor
 
 soak-kubelets:
-	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet
+	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet
 	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
 
 soak-compatibility:

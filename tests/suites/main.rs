@@ -95,6 +95,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("soak", soak::suite()),
         ("unverified_hold", unverified_hold::suite()),
         ("buckets_benchmark", buckets::benchmark()),
+        ("kubelet_migrate_federated", kubelet_migrate::federated::suite()),
         ("pool_rollouts", rollouts::on_a_pool()),
         ("production_waits", proof::with_production_waits()),
         ("standalone_long_queue", standalone::long_queue()),

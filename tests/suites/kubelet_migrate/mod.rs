@@ -4,6 +4,7 @@
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
 
 mod diagnose;
+pub mod federated;
 mod previous;
 
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ use holdfast_crds::requests::RequestKind;
 use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
-use holdfast_tests::load::{Load, Pace};
+use holdfast_tests::load::{Load, Pace, Store};
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
@@ -146,10 +147,24 @@ async fn unchanged(admin: &Admin) -> Result<Vec<String>> {
     Ok(all["items"].as_array().unwrap().iter().filter(|object| !is_added(object)).map(line).collect())
 }
 
-async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> TestResult {
+/// The site of the fixtures.
+fn site() -> Site {
     let mut site = Site::on_claims(assets::GARAGE);
     (site.namespace, site.name) = ("garage".to_owned(), "garage".to_owned());
     "test-test-test-test-test-test-test".clone_into(&mut site.token);
+    site
+}
+
+/// Clients of the site's Service.
+async fn clients(admin: &Admin, store: Store) -> Result<Load> {
+    let address = admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?.parse()?;
+    let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
+    eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
+    Ok(load)
+}
+
+async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> TestResult {
+    let site = site();
     let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
     let nodes = Kubelets::start(bed.clone(), &site.claim_nodes, &disks, assets::GARAGE).await?;
     migrate(&bed, &[], 5).await?;
@@ -160,10 +175,7 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
         bed.apply(&claims::manifest(node, FIRST)?).await?;
     }
     previous::install(&bed).await?;
-    let store = Box::pin(previous::build(&bed, &site)).await?;
-    let address = admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?.parse()?;
-    let mut load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
-    eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
+    let mut load = clients(&admin, Box::pin(previous::build(&bed, &site, None)).await?).await?;
     load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
     let before = unchanged(&admin).await?;
     load.run(PACE);

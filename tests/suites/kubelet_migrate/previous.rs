@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use holdfast_crds::names::config_hash;
+use holdfast_crds::names::{config_hash, sha256_hex};
 use holdfast_tests::bed::{Bed, tools};
 use holdfast_tests::load::Store;
 use holdfast_tests::site::{Member, Site};
@@ -115,6 +115,47 @@ impl Builder<'_> {
         Ok(())
     }
 
+    /// Creates a member with the Service and the configuration of `publicEndpoint`, and returns its address.
+    async fn create_with_an_address(&mut self, ordinal: usize, mut objects: Vec<Value>) -> Result<String> {
+        let mut node = objects.remove(0);
+        let name = node["metadata"]["name"].as_str().unwrap().to_owned();
+        let first = |kind: &str| self.created.iter().find(|it| it["kind"] == kind).unwrap().clone();
+        let (mut service, mut config) = (first("Service"), first("ConfigMap"));
+
+        let service_name = format!("garage-{ordinal}-rpc");
+        service["metadata"]["name"] = json!(service_name);
+        service["spec"] = json!({
+            "type": "LoadBalancer", "publishNotReadyAddresses": true,
+            "selector": {"garage.rajsingh.info/cluster": "garage", "garage.rajsingh.info/node": name},
+            "ports": [{"name": "rpc", "port": 3901, "targetPort": 3901, "protocol": "TCP"}],
+        });
+        node["spec"]["publicEndpoint"] = public_endpoint();
+        self.create(vec![service, node]).await?;
+        // No load balancer runs here, so the Service's own address stands in for one.
+        let get = ["-n", "garage", "get", "service", &service_name, "-o", "jsonpath={.spec.clusterIP}"];
+        let ip = self.bed.kubectl(&get).await?;
+        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}}).to_string();
+        let patch =
+            ["-n", "garage", "patch", "service", &service_name, "--subresource=status", "--type=merge"];
+        self.bed.kubectl(&[&patch[..], &["-p", &status]].concat()).await?;
+
+        let (address, uid) = (format!("{ip}:3901"), &self.values[&format!("UID(GarageNode/{name})")]);
+        let line = format!("rpc_public_addr = \"{address}\"\nrpc_timeout_msec");
+        let toml = config["data"]["garage.toml"].as_str().unwrap().replace("rpc_timeout_msec", &line);
+        let (hash, base) = (config_hash(&toml), format!("garage-nodecfg-{name}-{}", &sha256_hex(uid)[..8]));
+        let stateful_set = objects.last_mut().unwrap();
+        config["data"]["garage.toml"] = toml.into();
+        config["metadata"]["name"] = json!(format!("{base}-{}", &hash[..12]));
+        config["metadata"]["annotations"]["garage.rajsingh.info/garage-config-base-name"] = base.into();
+        config["metadata"]["ownerReferences"] = stateful_set["metadata"]["ownerReferences"].clone();
+        let template = &mut stateful_set["spec"]["template"];
+        template["metadata"]["annotations"]["garage.rajsingh.info/config-hash"] = hash[..16].into();
+        template["spec"]["volumes"][0]["configMap"]["name"] = config["metadata"]["name"].clone();
+        objects.insert(0, config);
+        self.create(objects).await?;
+        Ok(address)
+    }
+
     async fn write_status(&self) -> Result<()> {
         for object in self.created.iter().filter(|object| !object["status"].is_null()) {
             let (kind, name) =
@@ -128,15 +169,28 @@ impl Builder<'_> {
     }
 }
 
-/// Builds the site, and returns its bucket with the credentials of its GarageKey.
-pub async fn build(bed: &Bed, site: &Site) -> Result<Store> {
+/// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated.
+pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store> {
     let mut builder = Builder { bed, values: BTreeMap::new(), created: Vec::new() };
     let mut objects = documents(SITE)?;
     shorten_rpc_timeout(&mut objects, &mut builder.values);
+    if let Some(nas) = nas {
+        let cluster = objects.iter_mut().find(|it| it["kind"] == "GarageCluster").unwrap();
+        let connection = json!({"adminApiEndpoint": format!("http://{}", nas.admin())});
+        cluster["spec"]["remoteClusters"] =
+            json!([{"name": "nas", "zone": "cellar", "connection": connection}]);
+        cluster["spec"]["publicEndpoint"] = public_endpoint();
+    }
     builder.create(objects).await?;
     let names = [0, 1, 2].map(|ordinal| site.garage_node(ordinal));
-    for name in &names {
-        builder.create(documents(&MEMBER.replace("IDENTITY", "ID(MEMBER)").replace("MEMBER", name))?).await?;
+    let mut addresses = BTreeMap::new();
+    for (ordinal, name) in names.iter().enumerate() {
+        let objects = documents(&MEMBER.replace("IDENTITY", "ID(MEMBER)").replace("MEMBER", name))?;
+        if nas.is_some() {
+            addresses.insert(name, builder.create_with_an_address(ordinal, objects).await?);
+        } else {
+            builder.create(objects).await?;
+        }
     }
 
     let (mut members, mut peers, mut roles) = (Vec::new(), Vec::new(), Vec::new());
@@ -144,20 +198,28 @@ pub async fn build(bed: &Bed, site: &Site) -> Result<Store> {
         let (member, id) =
             eventually(&format!("{name} runs"), async || identity(bed, site, name).await).await?;
         let uid = &builder.values["UID(GarageCluster/garage)"];
-        let tags = ["cluster:garage/garage", &format!("cluster-uid:{uid}"), "tier:storage", &member.pod];
+        let mut tags = ["cluster:garage/garage", &format!("cluster-uid:{uid}"), "tier:storage", &member.pod]
+            .map(str::to_owned)
+            .to_vec();
+        tags.extend(addresses.get(name).map(|address| format!("rpc-address:{address}")));
         roles.push(json!({"id": id, "zone": "default", "capacity": 5_u64 << 30, "tags": tags}));
         peers.push(format!("{id}@{}:3901", member.ip));
         builder.values.insert(format!("ID({name})"), id);
         members.push(member);
     }
+    if let Some(nas) = nas {
+        let id = eventually("the NAS runs", async || node_id(site, nas).await).await?;
+        roles.push(json!({"id": id, "zone": "cellar", "capacity": 5_u64 << 30, "tags": ["nas"]}));
+        peers.push(format!("{id}@{}:3901", nas.ip));
+    }
     let first = &members[0];
     site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
     site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
-    for member in &members {
+    for member in members.iter().chain(nas) {
         eventually("the members are connected", async || {
             site.admin_post(member, "ConnectClusterNodes", json!(peers)).await?;
             let health = site.admin_get(member, "GetClusterHealth").await?;
-            if health["status"] == "healthy" && health["storageNodes"] == 3 {
+            if health["status"] == "healthy" && health["storageNodes"] == roles.len() {
                 Ok(())
             } else {
                 Err(health.to_string().into())
@@ -214,8 +276,23 @@ fn shorten_rpc_timeout(objects: &mut [Value], values: &mut BTreeMap<String, Stri
 
 async fn identity(bed: &Bed, site: &Site, name: &str) -> Result<(Member, String)> {
     let member = site.claim_member(bed, name).await?;
-    let info = site.admin_get(&member, "GetNodeInfo?node=self").await?;
+    let id = node_id(site, &member).await?;
+    Ok((member, id))
+}
+
+pub async fn node_id(site: &Site, member: &Member) -> Result<String> {
+    let info = site.admin_get(member, "GetNodeInfo?node=self").await?;
     let id =
         info["success"].as_object().and_then(|nodes| nodes.keys().next()).ok_or_else(|| info.to_string())?;
-    Ok((member, id.clone()))
+    Ok(id.clone())
+}
+
+fn public_endpoint() -> Value {
+    json!({"type": "LoadBalancer", "loadBalancer": {"perNode": true}})
+}
+
+/// The value of a Secret of the site.
+pub fn secret(name: &str, key: &str) -> Result<Value> {
+    let found = documents(SITE)?.into_iter().find(|it| it["metadata"]["name"] == name);
+    Ok(found.ok_or("no such Secret")?["data"][key].clone())
 }
