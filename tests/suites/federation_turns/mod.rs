@@ -20,6 +20,8 @@ use crate::steps::{Admin, Result, eventually};
 const REQUEST_TURN: &str = "garage.rajsingh.info/request-turn";
 const SKIP_SITE: &str = "garage.rajsingh.info/skip-site";
 const MEMBER: &str = "store-storage-0";
+/// The set of volumes that replaces the first one.
+const SECOND: &str = "second";
 
 pub fn suite() -> Suite {
     Suite::sequence(
@@ -32,6 +34,7 @@ pub fn suite() -> Suite {
             test!(Soak, a_site_that_is_cut_off_keeps_its_turn_until_it_is_declared_gone),
             test!(Soak, a_site_that_is_cut_off_while_it_asks_gets_the_turn_only_when_it_is_back),
             test!(Soak, working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_of_all_sites),
+            test!(Soak, a_disk_that_dies_during_a_drain_is_replaced_in_the_same_turn),
             test!(Soak, a_second_writer_and_a_site_that_does_not_fit_are_named_and_change_nothing),
         ],
     )
@@ -111,17 +114,24 @@ async fn rollouts_on_two_sites_take_turns(bed: Arc<Bed>) -> TestResult {
 }
 
 /// Gives a Node new volumes, and replaces those of its member.
-async fn replace_disk(federation: &Federation, admin: &Admin, node: &str, flags: &str) -> Result<()> {
+async fn replace_disk(
+    federation: &Federation,
+    admin: &Admin,
+    node: &str,
+    (old_set, new_set): (&str, &str),
+    flags: &str,
+) -> Result<()> {
     let (Admin { bed, site }, version) = (admin, federation.layout().await?["version"].as_i64().unwrap());
     let member = if site.nodes().len() == 1 { MEMBER.to_owned() } else { admin.member_on(node).await? };
     let old = site.identity(bed, &member).await?;
-    claims::add_volumes(bed, node, "second").await?;
+    claims::add_volumes(bed, node, new_set).await?;
     let output =
         admin.run(&format!("replace-disk {member} --yes --keep-waiting --timeout 12m{flags}"), 0).await?;
     assert!(
-        output.contains(&format!("may be deleted: kubectl delete persistentvolume {node}-first-data")),
+        output.contains(&format!("may be deleted: kubectl delete persistentvolume {node}-{old_set}-data")),
         "{output}"
     );
+    assert_eq!(output.contains("One step is left on the Writer"), site.namespace != "east", "{output}");
 
     let (layout, new) = (federation.layout().await?, site.identity(bed, &member).await?);
     assert_eq!(layout["version"], version + 1, "{layout}");
@@ -148,9 +158,9 @@ async fn the_dead_disk_of_a_follower_is_replaced(bed: Arc<Bed>) -> TestResult {
         bed.signal("west", &member, nix::sys::signal::Signal::SIGKILL)?;
         says(&federation.east, READY, "SiteUnreachable", "of site west").await?;
 
-        replace_disk(federation, west, "west-1", " --unverified").await?;
+        replace_disk(federation, west, "west-1", (FIRST, SECOND), " --unverified").await?;
         // The clients have deleted some of the others.
-        let refilled = names("second")?;
+        let refilled = names(SECOND)?;
         assert!(
             blocks.iter().filter(|block| refilled.contains(block)).count() >= 20,
             "{blocks:?} {refilled:?}"
@@ -242,7 +252,7 @@ async fn working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_
 ) -> TestResult {
     let federation @ Federation { east, south, .. } = Federation::get(&bed).await?;
     let step = async {
-        replace_disk(federation, east, "east-1", "").await?;
+        replace_disk(federation, east, "east-1", (FIRST, SECOND), "").await?;
         south.run(&format!("hold {MEMBER}"), 0).await?;
         assert!(south.wait_for("hold").await?.contains("SafeToService"));
         east.run("hold east-1", 0).await?;
@@ -251,7 +261,31 @@ async fn working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_
         east.run("release", 0).await?;
         south.run("release", 0).await?;
         south.wait_for("release").await?;
-        replace_disk(federation, south, "south-1", "").await
+        replace_disk(federation, south, "south-1", (FIRST, SECOND), "").await
+    };
+    federation.under_load(Box::pin(step)).await
+}
+
+async fn a_disk_that_dies_during_a_drain_is_replaced_in_the_same_turn(bed: Arc<Bed>) -> TestResult {
+    let federation @ Federation { east, south, west, .. } = Federation::get(&bed).await?;
+    let budget = |is_enabled: bool| json!({"storage": {"podDisruptionBudget": {"enabled": is_enabled}}});
+    let step = async {
+        south.edit(budget(false)).await?;
+        bed.kubectl(&["drain", "west-1", "--timeout=15m"]).await?;
+        let database = format!("{}/db.lmdb/data.mdb", claims::path(SECOND, "metadata"));
+        bed.disks.damage_every_page("west-1", &database)?;
+        bed.kubectl(&["uncordon", "west-1"]).await?;
+
+        // A site that has voted refuses evictions even without a budget in its spec.
+        says(east, READY, "Coordinated", "is down during the turn of that site").await?;
+        assert!(south.eviction_is_refused(MEMBER).await?);
+        south.edit(budget(true)).await?;
+        request_turn(south, Some("while-west-is-broken")).await?;
+        stays_closed(south).await?;
+
+        replace_disk(federation, west, "west-1", (SECOND, "third"), " --unverified").await?;
+        says(south, ALLOWED, "AllCaughtUp", "This site has the turn").await?;
+        request_turn(south, None).await
     };
     federation.under_load(Box::pin(step)).await
 }

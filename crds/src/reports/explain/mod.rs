@@ -672,7 +672,7 @@ table! {
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
         TurnNotRequested False Good
-            "Every node has caught up, but this site is federated, and nothing has asked for the turn."
+            "The members have caught up, but this site is federated, and nothing has asked for the turn."
             "Nothing. Before a reboot, drain the Node, run `kubectl holdfast wait --for next`, or set request-turn.";
         WaitingForTurn False Waiting
             "Another site has the turn, has not caught up, or has not voted yet."

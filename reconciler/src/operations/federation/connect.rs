@@ -311,9 +311,14 @@ impl Connector<'_> {
                 );
             }
         }
+        // The old identity of a replacement has lost its role before it counts as retired.
+        let is_serviced = |id: &NodeId| {
+            self.survey.voters().iter().any(|site| site.held_turn().is_some() && site.nodes.contains(id))
+        };
         for node in external::declared(&self.observation.kubernetes) {
             let is_open = |id: &NodeId| {
                 !evaluate::is_up(core, *id)
+                    && !is_serviced(id)
                     && ![dialed, refused, &self.survey.retired].iter().any(|it| it.contains(id))
             };
             if let Some(id) = node.spec.node_id.filter(is_open) {

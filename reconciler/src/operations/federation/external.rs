@@ -178,8 +178,10 @@ pub(super) fn follow(
             format!("the external GarageNodes {one} and {other} name one identity; delete the older one, which removes no role")
         });
         let ready = if id.is_some_and(|id| is_replaced(id, survey, core)) {
-            let new =
-                successor(node, view, core).map_or_else(|| "the new one".to_owned(), |id| id.to_string());
+            let mut swaps = survey.record.others.iter().filter_map(|site| site.swap.as_ref());
+            let new = swaps.find(|swap| Some(swap.old) == id).map(|swap| swap.new);
+            let new = new.or_else(|| successor(node, view, core));
+            let new = new.map_or_else(|| "the new one".to_owned(), |id| id.to_string());
             let why = format!(
                 "the identity of the external GarageNode {name} was replaced; set its spec.nodeId to {new}"
             );

@@ -304,7 +304,7 @@ fn follow_turn(
         waiting(survey.bars_disruption().unwrap_or_else(|| "this site is getting the turn".to_owned()))
     } else {
         let message = format!(
-            "all storage nodes are up and have caught up, but a federated site takes a node down only in its turn. To ask for that, \
+            "the members of this site have caught up, but a federated site takes a node down only in its turn. To ask for that, \
              cordon the Node, run `kubectl holdfast wait --for next`, or set {REQUEST_TURN} to a new value"
         );
         Condition::no(DisruptionReason::TurnNotRequested, message)

@@ -527,6 +527,26 @@ fn the_writer_swaps_an_identity_of_another_site_only_in_the_turn_of_that_site() 
 }
 
 #[test]
+fn the_object_of_an_identity_that_is_being_replaced_raises_no_alarm_and_gets_the_new_one_named() {
+    let mut case = Case::new();
+    case.declare(WEST, &json!({"zone": "west"}));
+    case.up = [id(NEW)].into();
+    let mut turn = Turn::new("theirs", case.now);
+    turn.phase = TurnPhase::Used;
+    case.others[0].turn = Some(turn);
+    case.others[0].nodes.insert(id(NEW));
+    case.others[0].swap = Some(Swap::new(id(WEST), id(NEW), None));
+    let ready = case.step().ready;
+    assert!(ready.message.contains(&format!("set its spec.nodeId to {}", id(NEW))), "{ready:?}");
+
+    let role = case.world.layout.roles.remove(&id(WEST)).unwrap();
+    case.world.layout.roles.insert(id(NEW), role);
+    case.others[0].layout_digest = reports::digest(&case.world.layout);
+    let ready = case.step().ready;
+    assert_eq!(ready.reason, Reason::Coordinated, "{ready:?}");
+}
+
+#[test]
 fn a_rollout_keeps_the_turn_until_its_member_is_back_or_a_broken_node_needs_it() {
     let mut case = Case::new();
     case.local.would_restart = true;

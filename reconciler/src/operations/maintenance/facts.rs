@@ -497,7 +497,8 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
         .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
     let unknown = || match others.iter().find(silent) {
         Some(id) if garage.other_sites.nodes.contains(id) => {
-            "the writes that missed a node are counted where they are sent, also on other sites".to_owned()
+            "a client of another site may have written an object that reached too few of the other nodes"
+                .to_owned()
         }
         Some(id) => format!("storage node {} does not report which writes were missed", id.short()),
         None => "Garage was not observed".to_owned(),

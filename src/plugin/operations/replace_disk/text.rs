@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::replace_disk::{Record, Step};
+use holdfast_crds::spec::SiteRole;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::replace_disk::backend::disk::aside;
 use holdfast_reconciler::replace_disk::case::Fault;
@@ -138,6 +139,10 @@ pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
                 text += "Deleting a PersistentVolume does not erase its storage. Wipe that before you offer it as a volume again.\n";
             }
         }
+    }
+    if record.changes_identity() && site.cluster.spec.site_role() == Some(SiteRole::Follower) {
+        text += "One step is left on the Writer: its external GarageNode still names the old identity. Its FederationReady has the \
+                 new value for spec.nodeId.\n";
     }
     text + &how_to_untaint(record, machine)
 }
