@@ -34,7 +34,7 @@ pub fn suite() -> Suite {
             test!(Soak, a_site_that_is_cut_off_keeps_its_turn_until_it_is_declared_gone),
             test!(Soak, a_site_that_is_cut_off_while_it_asks_gets_the_turn_only_when_it_is_back),
             test!(Soak, working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_of_all_sites),
-            test!(Soak, a_disk_that_dies_during_a_drain_is_replaced_in_the_same_turn),
+            test!(Soak, a_disk_that_dies_during_a_drain_is_replaced_while_another_site_waits),
             test!(Soak, a_second_writer_and_a_site_that_does_not_fit_are_named_and_change_nothing),
         ],
     )
@@ -266,7 +266,7 @@ async fn working_disks_are_replaced_on_the_writer_and_on_a_follower_with_proofs_
     federation.under_load(Box::pin(step)).await
 }
 
-async fn a_disk_that_dies_during_a_drain_is_replaced_in_the_same_turn(bed: Arc<Bed>) -> TestResult {
+async fn a_disk_that_dies_during_a_drain_is_replaced_while_another_site_waits(bed: Arc<Bed>) -> TestResult {
     let federation @ Federation { east, south, west, .. } = Federation::get(&bed).await?;
     let budget = |is_enabled: bool| json!({"storage": {"podDisruptionBudget": {"enabled": is_enabled}}});
     let step = async {
