@@ -30,10 +30,6 @@ pub mod lease {
     pub const FULL_OPERATOR: &str = "150a9873.garage.rajsingh.info";
 }
 
-/// The value of the tier label on a gateway.
-#[deprecated(note = "this operator does not run gateways")]
-pub const TIER_GATEWAY: &str = "gateway";
-
 /// An annotation with which garage-operator fences a DaemonSet during a rollout.
 #[deprecated(note = "this operator neither reads nor writes this annotation")]
 pub const ROLLOUT_ADOPTION_FENCE: &str = "garage.rajsingh.info/rollout-adoption-fence";

@@ -16,8 +16,8 @@ mod text;
 pub mod validate;
 
 pub use operations::{
-    content, factor, federation, operation, rebuild, removal, replace_disk, requests, rollout, rpc_secret,
-    schedule,
+    content, factor, federation, gateways, operation, rebuild, removal, replace_disk, requests, rollout,
+    rpc_secret, schedule,
 };
 pub use reports::{
     cluster_status, conditions, databases, disruption, explain, health, running, snapshots, status,

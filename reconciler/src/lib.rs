@@ -26,6 +26,7 @@
 //!          how a member leaves the site                           removal      `MemberRemoved`
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
+//!          which gateway gets clients, a role or a new Pod        gateways     `GatewaysReady`
 //!          which site has the turn, and which node is dialed      federation   `FederationReady`
 //!          which member is rebuilt next                           rebuild      `MembersRebuilt`
 //!          which step of a disk replacement comes next            replace_disk `DiskReplaced`
@@ -70,7 +71,7 @@ mod utilities;
 
 #[doc(hidden)]
 pub use operations::replace_disk;
-use operations::{conflicts, factor, federation, proof_input, rebuild, removal, rpc_secret};
+use operations::{conflicts, factor, federation, gateways, proof_input, rebuild, removal, rpc_secret};
 pub use operations::{content, disruption, health, last_check, maintenance, proof, rollout};
 pub use read::{caches, load};
 pub use utilities::{admission, clock, lease, requeue};

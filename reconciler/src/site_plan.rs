@@ -144,11 +144,6 @@ fn read_declared(
     problems.extend(declared.site.destructive.iter().map(|why| {
         Problem::new(PoolsReason::UnsafeChange, format!("the operator does not apply this setting: {why}"))
     }));
-    if !declared.site.not_managed.is_empty() {
-        let what = declared.site.not_managed.join(" and ");
-        let message = format!("this operator does not run {what}; the storage members are unaffected");
-        problems.push(Problem::new(PoolsReason::NotManaged, message));
-    }
     problems.extend(input.memory.refused.iter().map(|(target, why)| {
         Problem::new(PoolsReason::ConfigurationInvalid, format!("the API server refuses {target}: {why}"))
     }));
@@ -259,7 +254,7 @@ impl<'a> Planner<'a> {
             step.wake_within(time);
         }
         step.rolling = Some(rollout_facts::read(site, roster, input.observation, &step.actions, &problems));
-        if self.declared.withheld(view).is_none() && site.not_managed.is_empty() && self.may_change() {
+        if self.declared.withheld(view).is_none() && self.may_change() {
             step.left_behind = &OF_THE_FULL_OPERATOR;
         }
         let condition = self.condition(problems);

@@ -48,6 +48,9 @@ pub struct Args {
     /// Garage has fixed addresses or discovery, or the site is federated.
     #[arg(long)]
     fixed_peers: bool,
+    /// The Pod runs a gateway.
+    #[arg(long)]
+    gateway: bool,
 }
 
 /// A refusal keeps Garage from starting.
@@ -85,7 +88,11 @@ fn check(args: &Args, now: Time) -> Report {
 
 fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<Report> {
     let (metadata, disks) = (&args.metadata_dir, read(args)?);
-    let decision = start::decide(&disks, here, list, args.fixed_peers, now);
+    let decision = if args.gateway {
+        start::decide_for_gateway(&disks, here)
+    } else {
+        start::decide(&disks, here, list, args.fixed_peers, now)
+    };
     let mut report = decision.report;
     if decision.sets_peers_aside {
         let peers = metadata.join(PEERS);
@@ -204,6 +211,10 @@ mod tests {
         }
 
         fn start(&self, namespace: &str) -> Report {
+            self.start_as(namespace, false)
+        }
+
+        fn start_as(&self, namespace: &str, gateway: bool) -> Report {
             let args = Args {
                 metadata_dir: self.path("metadata"),
                 data_dirs: vec![self.path("data"), self.path("second")],
@@ -211,7 +222,8 @@ mod tests {
                 namespace: namespace.to_owned(),
                 cluster: "site-a".to_owned(),
                 cluster_uid: "first".to_owned(),
-                fixed_peers: false,
+                fixed_peers: gateway,
+                gateway,
             };
             check(&args, Time::new(Timestamp::UNIX_EPOCH))
         }
@@ -226,6 +238,16 @@ mod tests {
         assert!(pod.start("objects").blocks_found_at.is_some());
         pod.write("metadata/db.sqlite", "x");
         assert!(pod.start("objects").blocks_found_at.is_some());
+    }
+
+    #[test]
+    fn a_copy_of_a_gateway_starts_without_its_saved_peers_even_in_a_federation() {
+        let pod = Pod::with_a_member();
+        for (namespace, keeps_them) in [("objects", false), ("objects", true), ("drill", false)] {
+            pod.write("metadata/peer_list", "x");
+            assert_eq!(pod.start_as(namespace, true).refusal, None);
+            assert_eq!(pod.path("metadata/peer_list").exists(), keeps_them);
+        }
     }
 
     #[test]

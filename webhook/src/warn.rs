@@ -62,10 +62,12 @@ mod tests {
 
     #[test]
     fn an_unsupported_field_is_allowed_with_a_warning() {
-        let node = json!({"kind": "GarageNode", "spec": {"gateway": true}});
+        let node = json!({"kind": "GarageNode", "spec": {"logging": {"journald": true}}});
         let created = response(&node, &Value::Null);
         assert_eq!(created["allowed"], true);
-        assert!(created["warnings"][0].as_str().unwrap().starts_with("spec.gateway is not supported"));
+        assert!(
+            created["warnings"][0].as_str().unwrap().starts_with("spec.logging.journald is not supported")
+        );
         assert_eq!(response(&node, &node), json!({"uid": "u", "allowed": true}));
         assert_eq!(response(&json!("junk"), &json!([])), json!({"uid": "u", "allowed": true}));
         assert_eq!(answer(b"{}"), None);

@@ -59,6 +59,8 @@ fn holds(rule: &str, node: &Node) -> Option<Holds> {
         "(has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)" => {
             needs(is_true("gateway") || has("external") || has("capacity"))
         }
+        // A manifest has no earlier value.
+        "(has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)" => Holds::Yes,
         _ => return None,
     })
 }

@@ -85,7 +85,8 @@ fn expect(outcome: &Outcome, expected: &[&str], words: &str) {
 
 #[rstest]
 #[case(site(""), &[], "0 errors, 0 warnings")]
-#[case(site("gateway: {replicas: 2}"), &["blocker V40"], "0 errors, 1 blocker, 0 warnings")]
+#[case(site("gateway: {replicas: 2}"), &[], "0 errors, 0 warnings")]
+#[case(site("gateway: {rpcPublicAddr: 'a:3901'}"), &["blocker V40"], "0 errors, 1 blocker, 0 warnings")]
 #[case(site("logging: {journald: true}"), &["warning V40"], "journald")]
 #[case(site("").replace(ADMIN, "zone: a"), &["blocker V40"], "kustomize build")]
 #[case(site("").replace(ADMIN, "admin: '${ADMIN}'"), &["? placeholder"], "")]
@@ -112,7 +113,7 @@ fn a_blocker_is_told_from_a_warning(#[case] text: String, #[case] expected: &[&s
 
 #[test]
 fn json_shows_a_blocker_as_a_warning_with_one_more_field() {
-    let text = site("gateway: {}, logging: {journald: true}");
+    let text = site("gateway: {replicas: 51}, logging: {journald: true}");
     let mut json: serde_json::Value = serde_json::from_str(&one(&text).to_json()).unwrap();
     let findings = json["findings"].as_array_mut().unwrap().iter_mut();
     let flags: Vec<_> = findings.map(|it| it.as_object_mut().unwrap().remove("blocker").unwrap()).collect();
@@ -138,7 +139,7 @@ fn a_gateway_is_not_told_to_remove_its_peers() {
     let with = |more: &str| {
         one(&object("GarageCluster", "edge", &format!("connectTo: {{bootstrapPeers: ['a@b:3901']}}, {more}")))
     };
-    expect(&with("gateway: {replicas: 2}"), &["blocker V40"], "spec.gateway");
+    expect(&with("gateway: {replicas: 2}"), &["blocker V40"; 3], "spec.connectTo.adminApiEndpoint");
     expect(&with(""), &["warning V40"], "only gateways");
 }
 

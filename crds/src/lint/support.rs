@@ -8,12 +8,7 @@ use crate::validate::unit_slips;
 
 pub(super) fn warn(subject: &mut Subject<'_>) {
     let value = subject.value();
-    let mut findings = unsupported(&value);
-    // The advice for these peers assumes a handle. A gateway needs them, and has a finding of its own.
-    if findings.iter().any(|finding| finding.path == ["spec", "gateway"]) {
-        findings.retain(|finding| finding.path != ["spec", "connectTo", "bootstrapPeers"]);
-    }
-    for finding in findings {
+    for finding in unsupported(&value) {
         let (at, level) = (subject.locate(&finding.path).0, Level::blocker_if(finding.forbids_migration));
         if finding.values == Values::Missing {
             let field = finding.field();

@@ -28,6 +28,9 @@ pub const GROUP: &str = "garage.rajsingh.info";
 pub const PREFIX: &str = "garage.rajsingh.info/";
 /// The finalizer of a GarageCluster whose claims are to be deleted with it.
 pub const DELETE_CLAIMS_FINALIZER: &str = "garage.rajsingh.info/delete-claims";
+
+/// On a GarageCluster with gateways, so that its deletion leaves no role or finalizer of theirs behind.
+pub const GATEWAYS_FINALIZER: &str = "garage.rajsingh.info/gateways";
 /// The operator's field manager, for server-side apply and patches.
 pub const FIELD_MANAGER: &str = "garage-holdfast";
 /// The field manager for manual requests. Flux takes over and removes fields that kubectl's managers wrote.
@@ -195,6 +198,10 @@ pub mod annotation {
             TEMPLATE_WRITTEN = "template-written";
             /// On a Pod: its Garage listens for no clients, because the replication factor is being raised.
             CLOSED_TO_CLIENTS = "closed-to-clients";
+            /// On a gateway's Pod, always empty: the content of Garage's marker file.
+            GATEWAY_DATA_MARKER = "gateway-data-marker";
+            /// On a gateway's Pod that has had clients: its UID and the restart count of the process that got them.
+            GATEWAY_ADMITTED = "gateway-admitted";
             /// On a ConfigMap: its name without the content's hash.
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// On a claim: the UID of the GarageNode that it was created for.
@@ -225,8 +232,6 @@ pub const ONE_SHOT: [&str; 14] = [
 
 /// Label keys.
 pub mod label {
-    #[allow(deprecated)]
-    pub use crate::compat::TIER_GATEWAY;
 
     keys! {
         /// The GarageCluster's name. Never on a Pod that is not Garage.
@@ -256,6 +261,8 @@ pub mod label {
     }
     /// Value of [`TIER`].
     pub const TIER_STORAGE: &str = "storage";
+    /// Value of [`TIER`] for a gateway.
+    pub const TIER_GATEWAY: &str = "gateway";
     /// Value of [`STORAGE_GROUP`].
     pub const STORAGE_GROUP_NODE_LOCAL: &str = "node-local";
     /// Value of [`STORAGE_GROUP`] for a member on claims.

@@ -3,6 +3,7 @@
 pub mod content;
 pub mod factor;
 pub mod federation;
+pub mod gateways;
 pub mod operation;
 pub mod rebuild;
 pub mod removal;

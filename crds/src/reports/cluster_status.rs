@@ -146,6 +146,10 @@ pub struct GarageClusterStatus {
     /// The sites of the federation, and their turn. Set only on a federated site.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::federation::read")]
     pub federation: Option<crate::federation::Federation>,
+    /// The state of each gateway, and the roles that belong to them.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::gateways::read")]
+    #[schemars(schema_with = "crate::schema::object")]
+    pub gateways: Option<Box<crate::gateways::Gateways>>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,

@@ -210,6 +210,8 @@ reasons! {
         FederationReady,
         /// Every site of a federation has a valid proof.
         FederationVerified,
+        /// Every gateway gives right answers, and no role of a former one is left.
+        GatewaysReady,
     }
 }
 
@@ -570,7 +572,7 @@ reasons! {
         VolumeUnavailable,
         /// False: Kubernetes makes no Pod for a member: a taint, Pod Security, a quota, another admission rule.
         PodRefused,
-        /// False: a gateway tier, or members on claims that the site has not opted in to.
+        /// False: members on claims that the site has not opted in to.
         NotManaged,
         /// False: removing members is not done here.
         RemovalNotManaged,
@@ -793,6 +795,35 @@ reasons! {
         NoWriter,
         /// True.
         Coordinated,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::GatewaysReady`]. Of several problems, the first in this order is the reason.
+    #[non_exhaustive]
+    GatewayReason {
+        /// False: a gateway may accept revoked keys.
+        Behind,
+        /// False: the storage nodes have another replication factor.
+        FactorDiffers,
+        /// False: a gateway's disk has another layout.
+        ForeignLayout,
+        /// False: the spec cannot be applied.
+        ConfigurationInvalid,
+        /// Unknown: the storage nodes do not answer.
+        StorageNotObserved,
+        /// False: Garage would refuse a gateway's zone.
+        ZoneNotPossible,
+        /// False: a connection cannot be made.
+        NotConnected,
+        /// False: a role cannot change now.
+        WaitingForLayout,
+        /// False: a gateway starts, restarts or leaves.
+        Progressing,
+        /// False: an earlier release ignored the gateways.
+        Dormant,
+        /// True: every gateway gets clients.
+        Serving,
     }
 }
 

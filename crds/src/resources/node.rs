@@ -31,6 +31,9 @@ use crate::units::Quantity;
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "(has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)",
     "message": "a node that is neither a gateway nor external needs a capacity"
+}, {
+    "rule": "(has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)",
+    "message": "gateway cannot be changed, because storage nodes and gateways have different disks: create a GarageNode with another name"
 }]))]
 pub struct GarageNodeSpec {
     /// The GarageCluster that this node belongs to.

@@ -63,7 +63,7 @@ pub struct GarageClusterSpec {
     /// The storage tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageTier>,
-    /// The gateway tier. This operator does not run it.
+    /// The gateways: nodes that serve clients and store no objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<GatewayTier>,
     /// Replication settings.
@@ -312,7 +312,7 @@ pub struct PoolPodTemplate {
     pub env_from: Vec<EnvFromSource>,
 }
 
-/// `spec.gateway`. The operator reports this tier but does not run it.
+/// `spec.gateway`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayTier {

@@ -157,6 +157,7 @@ fn begin(request: FactorRequest, old: &ClusterView<'_>, new: &ClusterView<'_>, l
     }
     Start::of(Kind::Factor)
         .may_be_requested(&operations::open(old, new, RAISE_FACTOR))
+        .and_then(|()| operations::records(old, new, RAISE_FACTOR).check_no_gateways())
         .map_err(|why| cannot(&why))?;
     let mut warnings = vec![format!("{RAISE_FACTOR}: {}", fit::UNSUPPORTED)];
     match &lookup.site {

@@ -36,6 +36,7 @@ struct Records {
     member_rebuild: Value,
     member_rollout: Value,
     rpc_secret_change: Value,
+    gateways: Value,
     redundancy: Option<Proof>,
 }
 
@@ -73,6 +74,7 @@ pub(super) fn records(old: &ClusterView<'_>, annotated: &ClusterView<'_>, except
         member_rebuild: typed(status.member_rebuild),
         member_rollout: typed(status.member_rollout),
         rpc_secret_change: typed(status.rpc_secret_change),
+        gateways: typed(status.gateways),
         redundancy: status.redundancy.map(|it| crate::status::Redundancy {
             verification: typed(it.verification),
             ..Default::default()

@@ -24,7 +24,8 @@ pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, edit: Edit<
         return Ok(cluster.rpc_secret_token().map(used).map(warn).into_iter().collect());
     }
     single_site(new, edit)?;
-    Start::of(Kind::RpcSecret).may_be_requested(&operations::open(old, new, edit.key)).map_err(|why| {
+    let allowed = Start::of(Kind::RpcSecret).may_be_requested(&operations::open(old, new, edit.key));
+    allowed.and_then(|()| operations::records(old, new, edit.key).check_no_gateways()).map_err(|why| {
         edit.about().refuse(Rule::V37, format_args!("{} cannot be set while {why}", edit.key))
     })?;
     Ok(vec![warn(DOWNTIME.to_owned())])

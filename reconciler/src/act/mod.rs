@@ -153,6 +153,10 @@ pub enum Action {
 }
 
 impl Action {
+    pub(crate) const fn changes_roles(&self) -> bool {
+        matches!(self, Self::UpdateLayout { .. } | Self::ApplyLayout { .. } | Self::CreateLayout { .. })
+    }
+
     /// Its kind and target, for the log. Never its payload, which may be a Secret.
     pub fn name(&self) -> String {
         match self {

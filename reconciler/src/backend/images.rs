@@ -75,7 +75,7 @@ pub fn keep(
 
 impl AskedImage {
     /// The image for a workload whose template has `current`.
-    fn given(&self, current: Option<&str>) -> String {
+    pub(super) fn given(&self, current: Option<&str>) -> String {
         match (self, current) {
             (Self::Default(_), Some(current)) => current.to_owned(),
             (Self::From(image), Some(current)) => match tag(current) {

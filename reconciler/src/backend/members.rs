@@ -92,7 +92,7 @@ impl<'a> Members<'a> {
             now: self.now,
         };
         if on_claims.plan(&mut current, step, problems) && pools_current {
-            objects::drop_old_configs(site, &current, view, &mut step.actions);
+            objects::drop_old_configs(site, false, &current, view, &mut step.actions);
         }
         if may_start {
             step.actions.extend(restart::replace_stranded(view));

@@ -31,6 +31,7 @@ use holdfast_crds::ids::{MemberName, MemberRef};
 pub use claims::rebuild::awaits_new_templates;
 pub(crate) use claims::rebuild::is_outdated_claim;
 pub use claims::render::empty_claim;
+pub(crate) use claims::{gateway, gateway_group};
 pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};
 pub(crate) use live::{LiveObjects, LiveState, Machine};

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use kube::ResourceExt as _;
 
 use super::claims;
 pub(crate) use super::claims::endpoints::not_cached as services_to_read;
 pub(crate) use super::claims::group::has_existing_claims;
 pub(crate) use super::claims::retention::{has_finalizer, on_deletion, remove_finalizer};
+pub(crate) use super::claims::roster::refusal_key;
 pub(crate) use super::claims::users::{find as claims_in_use, unattended as unattended_claims};
 use crate::act::{Action, Kind, Target};
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::pods;
 
 /// The names of the claims that members use and the cache lacks.
@@ -32,8 +34,15 @@ pub(crate) fn workloads_without_pods(view: &KubernetesView) -> Vec<(&'static str
         .filter(|(_, set)| lacks(set))
         .map(|(name, _)| ("DaemonSet", name, name.clone()));
     let has_pod = |name: &str| view.pods.iter().any(|pod| pods::garage_node(pod) == Some(name));
-    let on_claims =
-        view.stateful_sets.iter().filter(|(name, set)| claims::switch::replicas(set) > 0 && !has_pod(name));
+    let lacks_pod = |name: &str, set: &StatefulSet| {
+        let replicas = claims::switch::replicas(set);
+        if is_of_gateway(&set.metadata) {
+            set.status.as_ref().is_some_and(|it| it.replicas < replicas)
+        } else {
+            replicas > 0 && !has_pod(name)
+        }
+    };
+    let on_claims = view.stateful_sets.iter().filter(|(name, set)| lacks_pod(name, set));
     let on_claims = on_claims.map(|(name, _)| ("StatefulSet", name, claims::roster::refusal_key(name)));
     of_pools.chain(on_claims).collect()
 }

@@ -11,6 +11,7 @@ use kube::core::ObjectMeta;
 
 use crate::garage::Version;
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::desired::model::{AskedImage, Site};
 use crate::site::desired::template::written_image;
 use crate::site::pods;
@@ -74,7 +75,12 @@ impl Scope {
 
     /// The image that counts as the running one. A new member on claims starts with that of its peers.
     pub(super) fn image_to_follow(&self, view: &KubernetesView) -> Option<String> {
-        let of_peer = || view.stateful_sets.values().find_map(|set| of_stateful_set(set));
+        let of_peer = || {
+            view.stateful_sets
+                .values()
+                .filter(|set| !is_of_gateway(&set.metadata))
+                .find_map(|set| of_stateful_set(set))
+        };
         image(self.workload(view).or_else(|| of_peer().filter(|_| matches!(self, Self::Member(_))))?)
     }
 }

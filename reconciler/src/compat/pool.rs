@@ -394,7 +394,7 @@ pub mod workloads {
     ) {
         let mut current = objects::plan_shared(site, ready, kubernetes, actions, problems);
         if node_local::workloads::plan(site, ready, kubernetes, None, &mut current, actions, problems) {
-            objects::drop_old_configs(site, &current, kubernetes, actions);
+            objects::drop_old_configs(site, false, &current, kubernetes, actions);
         }
     }
 }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::names::label;
+use holdfast_crds::spec::ConnectTo;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, ListParams};
 
 use super::Context;
+use crate::buckets::secret::entry;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::started_at;
 use crate::{garage, load};
 
@@ -53,6 +56,8 @@ pub async fn admin_clients(
         Ok(Err(_)) => return Err(unread("the connection to the API server failed")),
         Err(_) => return Err(unread("the API server did not answer in time")),
     };
+    // A gateway may lack keys and buckets, or have deleted ones.
+    pods.retain(|pod| !is_of_gateway(&pod.metadata));
     pods.sort_by_key(|pod| (!is_ready(pod), started_at(pod)));
 
     let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
@@ -66,6 +71,34 @@ pub async fn admin_clients(
     };
     let members: Vec<_> = pods.into_iter().filter_map(member).collect();
     if members.is_empty() { Err(AdminError::NoMember) } else { Ok(members) }
+}
+
+/// The client for `connectTo.adminApiEndpoint`, given the Secret that `connectTo.adminTokenSecretRef` names.
+pub(super) fn endpoint_client(
+    context: &Context,
+    to: &ConnectTo,
+    secret: Option<&Secret>,
+) -> Result<garage::Client, String> {
+    /// The entry with additional CA certificates.
+    const CA_ENTRY: &str = "ca.crt";
+    let (Some(url), Some(source)) =
+        (to.admin_api_endpoint.as_ref().filter(|it| !it.is_empty()), &to.admin_token_secret_ref)
+    else {
+        return Err("set spec.connectTo.adminApiEndpoint and spec.connectTo.adminTokenSecretRef".to_owned());
+    };
+    let url = url
+        .parse::<garage::AdminUrl>()
+        .map_err(|error| format!("spec.connectTo.adminApiEndpoint is invalid: {error}"))?;
+    let token = secret.and_then(|it| entry(it, &source.key));
+    let token = token.ok_or_else(|| {
+        format!("Secret {} has no entry {} with the admin token; create it", source.name, source.key)
+    })?;
+    let http = match secret.and_then(|it| entry(it, CA_ENTRY)) {
+        Some(pem) => (context.http.with_ca(pem.as_bytes()))
+            .map_err(|error| format!("entry {CA_ENTRY} of Secret {} is invalid: {error}", source.name))?,
+        None => context.http.clone(),
+    };
+    Ok(garage::Client::at(&http, url, garage::Secret::new(token)))
 }
 
 fn is_ready(pod: &Pod) -> bool {

@@ -44,40 +44,15 @@ impl TableSizes {
         Self::read(|table| value(&format!("table_size{{table_name=\"{table}\"}}")), value("block_rc_size"))
     }
 
-    /// Reads one node's `GetNodeStatistics`. Before 2.3.0 it has the numbers only as text.
+    /// Reads one node's `GetNodeStatistics`.
     pub(super) fn from_statistics(answer: &str) -> Result<Self, Error> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Statistics {
-            #[serde(default)]
-            freeform: String,
-            table_stats: Option<Vec<Table>>,
-            block_manager_stats: Option<Blocks>,
-        }
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Table {
-            table_name: String,
-            items: u64,
-        }
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Blocks {
-            rc_entries: u64,
-        }
         let answer: Statistics = serde_json::from_str(answer).map_err(|_| Error::Malformed)?;
-        let sizes = if let (Some(tables), Some(blocks)) = (&answer.table_stats, &answer.block_manager_stats) {
-            let rows =
-                |name: &str| tables.iter().find(|table| table.table_name == name).map(|table| table.items);
-            Self::read(rows, Some(blocks.rc_entries))
-        } else {
-            let after = |label: &str| {
-                let mut lines = answer.freeform.lines();
-                lines.find_map(|line| first_number(line.trim_start().strip_prefix(label)?.strip_prefix(' ')?))
-            };
-            Self::read(after, after("number of RC entries:"))
-        };
-        sizes.ok_or(Error::Malformed)
+        let blocks = answer
+            .block_manager_stats
+            .as_ref()
+            .map(|it| it.rc_entries)
+            .or_else(|| answer.after("number of RC entries:"));
+        Self::read(|table| answer.rows(table), blocks).ok_or(Error::Malformed)
     }
 
     fn read(rows: impl Fn(&str) -> Option<u64>, blocks: Option<u64>) -> Option<Self> {
@@ -87,6 +62,53 @@ impl TableSizes {
             block_refs: rows("block_ref")?,
             blocks: blocks?,
         })
+    }
+}
+
+/// The tables of which every node with a role has a full copy.
+pub(crate) const FULL_TABLES: [&str; 4] = ["key", "bucket_v2", "bucket_alias", "admin_token"];
+
+/// The rows of each of the [`FULL_TABLES`] in one node's `GetNodeStatistics`.
+pub(super) fn full_table_rows(answer: &str) -> Result<Vec<u64>, Error> {
+    let answer: Statistics = serde_json::from_str(answer).map_err(|_| Error::Malformed)?;
+    FULL_TABLES.iter().map(|table| answer.rows(table).ok_or(Error::Malformed)).collect()
+}
+
+/// An answer to `GetNodeStatistics`. Before 2.3.0 it has the numbers only as text.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Statistics {
+    #[serde(default)]
+    freeform: String,
+    table_stats: Option<Vec<Table>>,
+    block_manager_stats: Option<Blocks>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Table {
+    table_name: String,
+    items: u64,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Blocks {
+    rc_entries: u64,
+}
+
+impl Statistics {
+    fn rows(&self, table: &str) -> Option<u64> {
+        match &self.table_stats {
+            Some(tables) => tables.iter().find(|it| it.table_name == table).map(|it| it.items),
+            None => self.after(table),
+        }
+    }
+
+    fn after(&self, label: &str) -> Option<u64> {
+        self.freeform
+            .lines()
+            .find_map(|line| first_number(line.trim_start().strip_prefix(label)?.strip_prefix(' ')?))
     }
 }
 

@@ -31,6 +31,7 @@ pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
 };
 pub(crate) use client::{Dialed, Snapshot};
+pub(crate) use database::FULL_TABLES;
 pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, TlsError, silence_phrase};
 pub(crate) use known::are_known_workers;

@@ -151,6 +151,37 @@ pub(crate) fn is_held_up_by(core: &Core, node: NodeId) -> bool {
             || is_only_one(|tracker, current| tracker.sync < current))
 }
 
+/// Garage keeps the previous version until every node of the new one has synced, including gateways, even after a skip. With one
+/// of them down, a new version would never settle.
+pub(crate) fn gateways_are_up(core: &Core) -> Result<(), String> {
+    let mut gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage());
+    gateways.find(|(id, _)| !is_up(core, **id)).map_or(Ok(()), |(id, _)| {
+        Err(format!(
+            "gateway {} is down, and the layout cannot settle without it: start it again. If it is permanently gone, see 'A gateway is \
+             down' in the manual",
+            id.short()
+        ))
+    })
+}
+
+/// E7: with the zone redundancy `maximum`, Garage counts the zones of gateways too, and refuses a layout that lacks a copy in each.
+pub(crate) fn gateway_zones_fit(core: &Core, changes: &[StagedChange], factor: usize) -> Result<(), String> {
+    let kept = core
+        .layout
+        .roles
+        .iter()
+        .filter(|(id, _)| changes.iter().all(|it| it.id != **id))
+        .map(|(_, role)| role);
+    let (storage, gateways): (Vec<_>, Vec<_>) =
+        kept.chain(changes.iter().filter_map(|it| it.role.as_ref())).partition(|it| it.is_storage());
+    let zones: BTreeSet<&str> = storage.iter().map(|it| it.zone.as_str()).collect();
+    let counts = core.layout.parameters.zone_redundancy == crate::garage::ZoneRedundancy::Maximum
+        && zones.len() < factor;
+    gateways.iter().find(|it| counts && !zones.contains(it.zone.as_str())).map_or(Ok(()), |gateway| Err(format!(
+"Garage would refuse a layout with a gateway in zone {} and storage only in {}, because it would want a copy in each zone. Use a \
+             zone of the storage nodes; to change that zone, first set spec.gateway.replicas to 0", gateway.zone, zones.iter().copied().collect::<Vec<_>>().join(" and "))))
+}
+
 /// The staged changes that would have an effect if applied. This excludes the removal of an ID that has no role, and a role
 /// that equals the current one. A staging call that runs after its client timed out leaves both kinds.
 pub fn effective_changes(core: &Core) -> impl Iterator<Item = &StagedChange> {

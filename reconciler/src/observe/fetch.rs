@@ -66,6 +66,18 @@ pub async fn observe_garage(
     ask: Ask,
     limits: &Limits,
 ) -> GarageView {
+    Box::pin(observe_with_gateways(http, endpoints, &[], known, ask, limits)).await
+}
+
+/// The same for a site with gateways, of which only the metrics pages are read (O23).
+pub(crate) async fn observe_with_gateways(
+    http: &Http,
+    endpoints: &[Endpoint],
+    gateways: &[Endpoint],
+    known: Option<LayoutVersion>,
+    ask: Ask,
+    limits: &Limits,
+) -> GarageView {
     let start = Instant::now();
     let end = start + limits.pass;
     let sites: Vec<Site<'_>> = endpoints
@@ -81,7 +93,13 @@ pub async fn observe_garage(
     let (answers, peers, pages) = tokio::join!(
         first_trusted(&sites, known, ask, start + limits.failover, end),
         async { if ask.peer_views { Some(by_identity(&sites, limits, end, peer_view).await) } else { None } },
-        async { if ask.metrics { metrics(&sites, limits, end).await } else { BTreeMap::new() } },
+        async {
+            if ask.metrics {
+                metrics(http, &[endpoints, gateways].concat(), limits, end).await
+            } else {
+                BTreeMap::new()
+            }
+        },
     );
 
     let mut view = match answers {
@@ -271,7 +289,7 @@ async fn first_trusted(
 
 /// Whether the endpoint has a layout and sees at least half of its storage nodes up. Exactly half is enough: of two nodes
 /// that cannot reach each other, neither has a better view.
-fn is_representative(core: &Core) -> bool {
+pub(crate) fn is_representative(core: &Core) -> bool {
     let health = &core.health;
     lowest_version(core) > LayoutVersion(0) && health.storage_nodes_up >= health.storage_nodes.div_ceil(2)
 }
@@ -381,7 +399,7 @@ const fn may_be_answering(node: &NodeState) -> bool {
 }
 
 /// The node that responded to `GetClusterStatus`. `None` unless there is exactly one candidate.
-fn answering(nodes: &BTreeMap<NodeId, super::NodeState>) -> Option<NodeId> {
+pub(crate) fn answering(nodes: &BTreeMap<NodeId, super::NodeState>) -> Option<NodeId> {
     let mut own = nodes.iter().filter(|(_, n)| may_be_answering(n)).map(|(&id, _)| id);
     own.next().filter(|_| own.next().is_none())
 }
@@ -508,19 +526,7 @@ async fn peer_view(site: &Site<'_>) -> Result<Seen, Error> {
         Some(health) => health,
         None => site.health().await.clone()?,
     };
-    Ok(Seen {
-        identity: answering(nodes),
-        version: *version,
-        view: PeerView {
-            health,
-            up: nodes.iter().filter(|(_, n)| n.is_up).map(|(&id, _)| id).collect(),
-            heard: nodes
-                .iter()
-                .filter(|(_, n)| n.is_up)
-                .filter_map(|(&id, n)| Some((id, n.last_seen_secs_ago?)))
-                .collect(),
-        },
-    })
+    Ok(Seen { identity: answering(nodes), version: *version, view: PeerView::of(health, nodes) })
 }
 
 /// Each endpoint's response, with its known identity.
@@ -568,13 +574,18 @@ impl Page {
 
 /// The metrics pages that could be read. A page carries no identity that can be trusted more than the
 /// endpoint's own, so only endpoints whose identity is known are asked.
-async fn metrics(sites: &[Site<'_>], limits: &Limits, end: Instant) -> BTreeMap<NodeId, Page> {
-    let asks = sites
+async fn metrics(
+    http: &Http,
+    endpoints: &[Endpoint],
+    limits: &Limits,
+    end: Instant,
+) -> BTreeMap<NodeId, Page> {
+    let asks = endpoints
         .iter()
-        .filter_map(|site| {
-            let id = site.endpoint.node?;
+        .filter_map(|endpoint| {
+            let id = endpoint.node?;
             Some(async move {
-                let text = site.client.metrics_page(site.endpoint.metrics.as_ref()).await;
+                let text = http.client(endpoint).metrics_page(endpoint.metrics.as_ref()).await;
                 (id, text.ok().and_then(|text| Page::read(&text)))
             })
         })

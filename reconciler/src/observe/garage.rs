@@ -117,3 +117,15 @@ pub struct PeerView {
     /// Seconds since each of these nodes last responded to it, if reported.
     pub heard: BTreeMap<NodeId, u64>,
 }
+
+impl PeerView {
+    /// From a node's `GetClusterStatus`.
+    pub(crate) fn of(health: Health, nodes: &BTreeMap<NodeId, NodeState>) -> Self {
+        let up = || nodes.iter().filter(|(_, node)| node.is_up);
+        Self {
+            health,
+            up: up().map(|(id, _)| *id).collect(),
+            heard: up().filter_map(|(id, node)| Some((*id, node.last_seen_secs_ago?))).collect(),
+        }
+    }
+}

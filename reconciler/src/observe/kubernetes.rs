@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use holdfast_crds::names::label;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodSpec, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::api::ObjectMeta;
 
 use crate::caches::Objects;
 pub use crate::caches::{Stores, ready_condition};
@@ -51,12 +53,25 @@ pub struct KubernetesView {
 }
 
 impl KubernetesView {
-    /// The Pod template of each workload.
+    /// The Pod template of each workload of storage members.
     pub(crate) fn templates(&self) -> impl Iterator<Item = &PodSpec> {
         let of_pools = self.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
-        of_pools
-            .chain(self.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
+        of_pools.chain(
+            self.stateful_sets
+                .values()
+                .filter(|set| !is_of_gateway(&set.metadata))
+                .filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()),
+        )
     }
+}
+
+/// Whether a Pod, a workload or a Service belongs to a gateway.
+pub(crate) fn is_of_gateway(object: &ObjectMeta) -> bool {
+    object
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(label::TIER))
+        .is_some_and(|tier| tier == label::TIER_GATEWAY)
 }
 
 /// Start of the running `garage` container.

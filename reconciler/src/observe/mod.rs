@@ -14,6 +14,7 @@ pub(crate) mod peers;
 
 pub use crate::compat::items::judge;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
+pub(crate) use fetch::{answering, is_representative, observe_with_gateways};
 pub use garage::{
     BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
     Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Requests, Role, Silence,

@@ -150,7 +150,11 @@ fn restarting_member(view: &KubernetesView) -> Option<String> {
 
 /// The Pod that `status.memberRollout` names, until its deletion is observed.
 pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
-    let uid = view.cluster.renewed_member()?.pod_uid.as_str();
+    live_pod(view, &view.cluster.renewed_member()?.pod_uid)
+}
+
+/// The Pod with this UID, unless it is terminating.
+pub(crate) fn live_pod<'a>(view: &'a KubernetesView, uid: &str) -> Option<&'a Arc<Pod>> {
     let is_live = |pod: &&Arc<Pod>| {
         pod.metadata.uid.as_deref() == Some(uid) && pod.metadata.deletion_timestamp.is_none()
     };

@@ -5,6 +5,7 @@ pub mod content;
 pub mod disruption;
 pub(crate) mod factor;
 pub(crate) mod federation;
+pub(crate) mod gateways;
 pub mod health;
 pub mod last_check;
 pub mod maintenance;

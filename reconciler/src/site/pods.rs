@@ -5,6 +5,7 @@ use holdfast_crds::names::annotation::workload::{
     ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
 };
 use holdfast_crds::names::label;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt as _;
 
@@ -102,6 +103,15 @@ pub(crate) fn is_from(template: Option<&PodTemplateSpec>, pod: &Pod) -> bool {
 /// The Pod has that `revision` in this label. Replacing it would give another Pod without them.
 pub(crate) fn lost_its_hashes(pod: &Pod, label: &str, revision: Option<&String>) -> bool {
     !pod.annotations().contains_key(CONFIG_HASH) && revision.is_some() && pod.labels().get(label) == revision
+}
+
+/// Whether a Pod is from the current template of its StatefulSet.
+pub(crate) fn is_current(set: &StatefulSet, pod: &Pod) -> bool {
+    let status = set.status.as_ref().filter(|it| it.observed_generation == set.metadata.generation);
+    let revision = status.and_then(|it| it.update_revision.as_ref());
+    set.spec.as_ref().is_some_and(|spec| {
+        is_from(Some(&spec.template), pod) || lost_its_hashes(pod, "controller-revision-hash", revision)
+    })
 }
 
 /// Deletes exactly this Pod. Its workload then creates one from the current template, so this is how a member restarts.

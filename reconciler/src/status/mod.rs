@@ -35,7 +35,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 13] = [
+const RECORDS: [&str; 14] = [
+    "gateways",
     "federation",
     "rpcSecretChange",
     "keptVolumes",

@@ -1,9 +1,9 @@
 //! Explains which finalizer of another operator a deleted object is waiting for.
 
-use holdfast_crds::names::DELETE_CLAIMS_FINALIZER;
+use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER};
 
 /// Kubernetes or this operator removes these.
-const AUTOMATIC: [&str; 3] = ["foregroundDeletion", "orphan", DELETE_CLAIMS_FINALIZER];
+const AUTOMATIC: [&str; 4] = ["foregroundDeletion", "orphan", DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER];
 
 /// Which finalizer holds up a deletion, and how it ends where nobody is left who would; `None`: none of another operator.
 pub fn waits_for(kind: &str, namespace: &str, name: &str, finalizers: &[String]) -> Option<String> {

@@ -30,6 +30,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "buckets",
             "rpc_secret",
             "federation",
+            "gateways",
         ],
     ),
     ("controllers", &["controllers"]),

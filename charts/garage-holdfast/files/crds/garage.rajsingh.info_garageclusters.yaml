@@ -2088,6 +2088,9 @@ spec:
               gatewayReplicas:
                 format: int32
                 type: integer
+              gateways:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               groupMembers:
                 items:
                   type: object
@@ -3539,7 +3542,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gateway:
-                description: The gateway tier. This operator does not run it.
+                description: 'The gateways: nodes that serve clients and store no objects.'
                 properties:
                   affinity:
                     description: The Pod's affinity rules.
@@ -7604,6 +7607,10 @@ spec:
                 description: The number of gateway nodes.
                 format: int32
                 type: integer
+              gateways:
+                description: The state of each gateway, and the roles that belong to them.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               groupMembers:
                 description: The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
                 items:

@@ -1112,6 +1112,8 @@ spec:
             x-kubernetes-validations:
             - message: a node that is neither a gateway nor external needs a capacity
               rule: '(has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)'
+            - message: 'gateway cannot be changed, because storage nodes and gateways have different disks: create a GarageNode with another name'
+              rule: '(has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)'
           status:
             description: The observed state of a GarageNode.
             properties:

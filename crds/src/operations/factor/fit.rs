@@ -68,6 +68,7 @@ pub fn check_request(cluster: &GarageCluster, request: FactorRequest, running: i
     if let Some(fact) = removal::federation(cluster) {
         return Err(format!("{fact}, so the site is federated; see 'What is not supported' in the manual"));
     }
+    cluster.check_no_gateways()?;
     match cluster.other_engine() {
         Some(running) => Err(format!(
             "spec.database.engine is {}, but members run with {}; finish or undo that change first",

@@ -107,7 +107,13 @@ pub struct SiteReport {
     /// Why it, the Writer, has not made such a change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
+    /// The changes that the roles of its gateways need from the Writer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gateway_roles: Vec<GatewayRole>,
 }
+
+/// An identity with the zone and the tags of its role. Without them, the role is to be removed.
+pub type GatewayRole = (NodeId, Option<(String, Vec<String>)>);
 
 /// A request for the turn.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,12 +2,14 @@
 
 use super::{Activity, Detail, ForProofs, Kind, Stage};
 use crate::factor::FactorPhase;
+use crate::gateways;
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_DISK, REPLACE_IDENTITY};
 use crate::node::GarageNode;
 use crate::removal::{self, RemovalPhase};
 use crate::replace_disk::{Record, Step};
 use crate::requests::{HoldRequest, ReplaceRequest, RequestKind};
+use crate::rollout::RenewalPhase;
 use crate::status::{NodeLocalService, Redundancy, ServicePhase, SpentRequests, Time};
 use crate::v1beta2::GarageCluster;
 use crate::validate::Service;
@@ -52,7 +54,7 @@ impl<'a> Stored<'a> {
             .chain([self.disk(), self.requested_disk(), self.rebuild(), self.rpc_secret()])
             .flatten()
             .chain(self.requested_removals())
-            .chain([self.rollout(), self.content(), self.proof()].into_iter().flatten())
+            .chain([self.rollout(), self.gateways(), self.content(), self.proof()].into_iter().flatten())
             .collect();
         nest(&mut all);
         all
@@ -219,6 +221,28 @@ impl<'a> Stored<'a> {
             step: format!("{:?}", restart.phase),
             progress_at: Some(restart.since),
             ..Activity::new(Kind::Rollout, Stage::Running, what, "wait until it is back")
+        })
+    }
+
+    fn gateways(&self) -> Option<Activity> {
+        let record = self.cluster.gateways()?;
+        let rollout = record.rollout.as_ref();
+        let restart =
+            rollout.and_then(|it| it.member.as_ref()).filter(|it| it.phase != RenewalPhase::Returning);
+        let (stage, what, since) = if let Some(restart) = restart {
+            (Stage::Running, format!("gateway {} is restarting", restart.member()), restart.since)
+        } else if let Some(gateway) = record.nodes.iter().find(|it| it.state == gateways::State::Leaving) {
+            (Stage::Requested, format!("gateway {} is being removed", gateway.name), gateway.since)
+        } else {
+            (
+                Stage::Requested,
+                "a rollout to the gateways is waiting or in progress".to_owned(),
+                rollout?.since?,
+            )
+        };
+        Some(Activity {
+            progress_at: Some(since),
+            ..Activity::new(Kind::Gateways, stage, what, "wait until GatewaysReady is True")
         })
     }
 

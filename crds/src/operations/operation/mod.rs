@@ -62,6 +62,8 @@ kinds! {
     Factor => "raise-factor",
     /// A new RPC secret.
     RpcSecret => "change-rpc-secret",
+    /// Gateways join, leave or restart.
+    Gateways => "gateways",
 }
 
 /// How far an operation is.
@@ -159,7 +161,7 @@ impl Activity {
             | Kind::Rollout
             | Kind::Factor
             | Kind::RpcSecret => self.stage == Stage::Running,
-            Kind::Proof | Kind::ContentProof | Kind::ReplaceDisk | Kind::Rebuild => false,
+            Kind::Proof | Kind::ContentProof | Kind::ReplaceDisk | Kind::Rebuild | Kind::Gateways => false,
         }
     }
 

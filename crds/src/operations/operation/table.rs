@@ -59,22 +59,23 @@ impl Cell {
 pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
     use Exception::{AllRestarted, LastProof, LostMember, PhaseOfFactor, SameMember, SameMemberNotBegun};
     use Kind::{
-        ContentProof, Factor, Hold, Proof, Rebuild, Removal, ReplaceDisk, ReplaceIdentity, Rollout, RpcSecret,
+        ContentProof, Factor, Gateways, Hold, Proof, Rebuild, Removal, ReplaceDisk, ReplaceIdentity, Rollout,
+        RpcSecret,
     };
     match new {
         // An automatic proof. A requested one always starts, and pauses as the other operation requires.
         Proof => match open {
-            Proof | ContentProof | Rebuild => STARTS,
+            Proof | ContentProof | Rebuild | Gateways => STARTS,
             Hold | ReplaceIdentity | Removal | Rollout => waits(REQUESTED),
             ReplaceDisk => waits(BEGUN).unless(LastProof),
             Factor | RpcSecret => waits(RUNNING),
         },
         ContentProof => match open {
             Proof | ContentProof | Hold | ReplaceIdentity | ReplaceDisk | Rebuild | Removal | Rollout
-            | Factor | RpcSecret => STARTS,
+            | Factor | RpcSecret | Gateways => STARTS,
         },
         Hold => match open {
-            Proof | ContentProof | ReplaceDisk | Rebuild | Rollout => STARTS,
+            Proof | ContentProof | ReplaceDisk | Rebuild | Rollout | Gateways => STARTS,
             Hold => refused(REQUESTED).unless(SameMember),
             ReplaceIdentity => refused(REQUESTED).unless(SameMemberNotBegun),
             Removal => refused(RUNNING),
@@ -82,7 +83,7 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         ReplaceIdentity => match open {
-            Proof | ContentProof | ReplaceDisk | Rebuild | Rollout => STARTS,
+            Proof | ContentProof | ReplaceDisk | Rebuild | Rollout | Gateways => STARTS,
             Hold => waits(RUNNING).unless(SameMember),
             ReplaceIdentity => refused(RUNNING).unless(SameMember),
             Removal => refused(RUNNING),
@@ -91,7 +92,7 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
         },
         // A dead disk cannot wait for a rebuild, a rollout or a removal that has not begun.
         ReplaceDisk => match open {
-            Proof | ContentProof | Rebuild | Rollout => STARTS,
+            Proof | ContentProof | Rebuild | Rollout | Gateways => STARTS,
             Hold => refused(REQUESTED).unless(SameMember),
             ReplaceIdentity => refused(REQUESTED).unless(SameMemberNotBegun),
             ReplaceDisk => refused(BEGUN),
@@ -100,14 +101,14 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             RpcSecret => refused(RUNNING).unless(AllRestarted),
         },
         Rebuild => match open {
-            Proof | ContentProof | Rebuild => STARTS,
+            Proof | ContentProof | Rebuild | Gateways => STARTS,
             Hold | ReplaceIdentity | Removal => refused(REQUESTED),
             ReplaceDisk => refused(OPEN),
             Rollout => refused(RUNNING),
             Factor | RpcSecret => refused(REQUESTED).then_waits(RUNNING),
         },
         Removal => match open {
-            Proof | ContentProof => STARTS,
+            Proof | ContentProof | Gateways => STARTS,
             // A held member that is dead never returns, so its removal ends the hold.
             Hold => refused(RUNNING).then_waits(REQUESTED).unless(LostMember),
             ReplaceIdentity => refused(RUNNING).then_waits(REQUESTED),
@@ -119,14 +120,14 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
         },
         Rollout => match open {
             ContentProof | Rollout => STARTS,
-            Proof | Removal | Factor => waits(RUNNING),
+            Proof | Removal | Factor | Gateways => waits(RUNNING),
             Hold | ReplaceIdentity | Rebuild => waits(REQUESTED),
             ReplaceDisk => waits(RUNNING).unless(LastProof),
             RpcSecret => waits(RUNNING).unless(AllRestarted),
         },
         // A paused rebuild counts too, because it can be resumed at any time.
         Factor => match open {
-            Proof | ContentProof | Factor => STARTS,
+            Proof | ContentProof | Factor | Gateways => STARTS,
             Hold | ReplaceIdentity => refused(REQUESTED).then_waits(RUNNING),
             ReplaceDisk => refused(BEGUN),
             Rebuild => refused(OPEN),
@@ -136,11 +137,16 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
         },
         // It is refused rather than queued, because its downtime should not come days after the request.
         RpcSecret => match open {
-            Proof | ContentProof => STARTS,
+            Proof | ContentProof | Gateways => STARTS,
             Hold | ReplaceIdentity | Rebuild | Removal | Factor => refused(REQUESTED),
             ReplaceDisk => refused(OPEN).unless(LastProof),
             Rollout => waits(REQUESTED),
             RpcSecret => refused(RUNNING),
+        },
+        // A rollout to the gateways also waits like one to the members.
+        Gateways => match open {
+            Proof | ContentProof | ReplaceDisk | Rebuild | Gateways => STARTS,
+            Hold | ReplaceIdentity | Removal | Rollout | Factor | RpcSecret => waits(RUNNING),
         },
     }
 }

@@ -82,6 +82,13 @@ fn stored(kind: Kind, stage: Stage) -> Option<GarageCluster> {
         (Kind::Factor, Running) => (none, factor("Restarting")),
         (Kind::RpcSecret, Requested) => (json!({key::CHANGE_RPC_SECRET: "t"}), none),
         (Kind::RpcSecret, Running) => (none, rpc_secret("Restarting")),
+        (Kind::Gateways, Requested | Running) => {
+            let restart = json!({"pool": "", "kubernetesNode": "", "garageNode": "g", "podUid": "p", "phase": "Deleting", "since": AT});
+            (
+                none,
+                json!({"gateways": {"rollout": rollout(json!((stage == Running).then_some(restart)))["memberRollout"]}}),
+            )
+        }
         (_, Requested | Paused) => return None,
     };
     Some(site(&annotations, status))
@@ -94,16 +101,17 @@ fn open(cluster: &GarageCluster) -> Vec<Activity> {
 /// One letter for each stage of the open operation: `x` if the new one is refused, `w` if it waits, `.` if it starts, and `-` if there is no
 /// such stage. The columns are in the order of the rows.
 const EXPECTED: &str = "
-proof             -.- ..- ww- ww- .ww ... ww- ww- .w- .w-
-content-proof     -.- ..- ..- ..- ... ... ..- ..- ..- ..-
-hold              -.- ..- xx- xx- ... ... .x- ..- xx- .x-
-replace-identity  -.- ..- .w- .x- ... ... .x- ..- xx- .x-
-replace-disk      -.- ..- xx- xx- .xx ... .x- ..- xx- .x-
-rebuild           -.- ..- xx- xx- xxx ... xx- .x- xx- xx-
-removal           -.- ..- wx- wx- .x. xx. xx- .w- xx- .x-
-rollout           -w- ..- ww- ww- .w. ww. .w- ..- .w- .w-
-raise-factor      -.- ..- xx- xx- .xx xxx xx- .x- ..- xx-
-change-rpc-secret -.- ..- xx- xx- xxx xx. xx- ww- xx- .x-
+proof             -.- ..- ww- ww- .ww ... ww- ww- .w- .w- ..-
+content-proof     -.- ..- ..- ..- ... ... ..- ..- ..- ..- ..-
+hold              -.- ..- xx- xx- ... ... .x- ..- xx- .x- ..-
+replace-identity  -.- ..- .w- .x- ... ... .x- ..- xx- .x- ..-
+replace-disk      -.- ..- xx- xx- .xx ... .x- ..- xx- .x- ..-
+rebuild           -.- ..- xx- xx- xxx ... xx- .x- xx- xx- ..-
+removal           -.- ..- wx- wx- .x. xx. xx- .w- xx- .x- ..-
+rollout           -w- ..- ww- ww- .w. ww. .w- ..- .w- .w- .w-
+raise-factor      -.- ..- xx- xx- .xx xxx xx- .x- ..- xx- ..-
+change-rpc-secret -.- ..- xx- xx- xxx xx. xx- ww- xx- .x- ..-
+gateways          -.- ..- .w- .w- ... ... .w- .w- .w- .w- ..-
 ";
 
 #[test]

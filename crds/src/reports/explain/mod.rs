@@ -154,6 +154,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::FederationVerified => {
             "Whether every site of the federation has a valid proof of the current layout. It never affects `Ready`."
         }
+        ConditionType::GatewaysReady => {
+            "Whether every gateway gives right answers, and no role of a former one is left. It affects `Ready` only for edge gateways."
+        }
         ConditionType::RpcSecretChanged => {
             "The state of the change that `change-rpc-secret` requests. Its message names the token."
         }
@@ -408,8 +411,8 @@ table! {
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
         NotManaged False Act
-            "The cluster has a gateway tier, which this operator does not run, or a site that ran only pools has not opted in to its members on claims. The other members are unaffected."
-            "Follow the message: opt in, or set storage.replicas to 0. Remove a gateway tier, or run another operator for it and set members.manage to false.";
+            "A site that ran only pools has not opted in to its members on claims. The other members are unaffected."
+            "Follow the message: opt in, or set storage.replicas to 0.";
         RemovalNotManaged False Act
             "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or the spec leaves out a member whose removal is not requested, or the claims of a removed member are in the way."
             "Follow the message: select the Node again, give its role to the machine that replaces it, or request the removal of the member.";
@@ -451,7 +454,7 @@ table! {
     }
     UnsupportedFields {
         FeatureNotRun True Act
-            "The spec asks for something that the site may depend on, such as gateways, connections to other sites or a public endpoint, and the operator does not provide it."
+            "The spec asks for something that the site may depend on, such as a kind of volume or of public endpoint, and the operator does not provide it."
             "Provide it as the message describes, or remove the field. See 'Supported fields' in the reference.";
         FieldsIgnored True Good
             "The operator ignores the fields in the message. The site runs without them."
@@ -757,6 +760,41 @@ table! {
             "The sites are connected, and only the one that has the turn takes a member down."
             "Nothing.";
     }
+    GatewaysReady {
+        Behind False Act
+            "A gateway has keys and receives no changes to them, so it may accept revoked keys and admin tokens. It has left the Service."
+            "Follow the message. Usually, the storage nodes cannot dial the gateway: check its address, and the firewall or NetworkPolicy for its RPC port.";
+        FactorDiffers False Act
+            "The gateways would have another replication factor than the storage nodes. The nodes with the lower one would exit, so the operator does not apply it."
+            "Set spec.replication.factor to the value in the message.";
+        ForeignLayout False Act
+            "The disk of a gateway has a layout that could replace that of the storage nodes, so the operator does not connect it."
+            "Check spec.connectTo. If it is right, delete the gateway's claim and Pod.";
+        ConfigurationInvalid False Act
+            "The spec of the gateways cannot be applied, or a Secret is missing. Running gateways stay as they are."
+            "Correct what the message names.";
+        StorageNotObserved Unknown Waiting
+            "The Admin API of the storage nodes does not answer, or they have no layout. No gateway starts or joins the Service, and one that falls behind is not noticed."
+            "For an edge gateway, check spec.connectTo. Otherwise, see NodeLocalPoolsReady.";
+        ZoneNotPossible False Act
+            "Garage would refuse a layout with this gateway, because it counts the zones of gateways for zone redundancy."
+            "Give the gateway the zone of a storage node.";
+        NotConnected False Act
+            "A gateway and a storage node have not been able to connect for some time."
+            "Check the addresses in the message, the RPC secret and the firewall.";
+        WaitingForLayout False Waiting
+            "The role of a gateway has to change, and that is not possible now. Clients of the other gateways are unaffected."
+            "The message says what the change waits for.";
+        Progressing False Waiting
+            "A gateway is starting, restarting or leaving."
+            "Wait. If a Pod does not start, see its Events.";
+        Dormant False Act
+            "An earlier release ignored these gateways. Starting them changes the layout, which an upgrade must not do."
+            "Change the spec to let the operator run them, or remove them from it.";
+        Serving True Good
+            "Every gateway has a role, is reached by a storage node, and has the keys."
+            "Nothing.";
+    }
     FederationVerified {
         AllSitesVerified True Good
             "Every storage node of the layout is covered by a valid proof of its site."
@@ -980,10 +1018,10 @@ mod tests {
     };
     use crate::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
-        FederationVerifiedReason, FullyReplicatedReason, IdentityReplacedReason, MonitoringReason,
-        NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason,
-        RebuildReason, RemovalReason, ReplaceDiskReason, RolloutReason, RpcSecretReason, StatusPrunedReason,
-        UnsupportedReason,
+        FederationVerifiedReason, FullyReplicatedReason, GatewayReason, IdentityReplacedReason,
+        MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,
+        ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason, RolloutReason, RpcSecretReason,
+        StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -1023,6 +1061,7 @@ mod tests {
             RpcSecretChanged: RpcSecretReason;
             FederationReady: FederationReason;
             FederationVerified: FederationVerifiedReason;
+            GatewaysReady: GatewayReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
             ReplicationFactorRaised: FactorReason;

@@ -12,11 +12,13 @@ use crate::convert::{Version, convert_value};
 use crate::ids::Quoted;
 use crate::validate::{ascii, unit_slips};
 
+mod gateways;
 mod reference;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub use gateways::gateway_faults;
 pub(crate) use reference::section;
 pub use table::{CLUSTER, NODE};
 
@@ -121,7 +123,9 @@ impl fmt::Display for Unsupported {
 /// Pass the object as the API server sent it: the typed model drops the fields that this release does not know.
 pub fn unsupported(object: &Value) -> Vec<Unsupported> {
     let is_flat = object["apiVersion"].as_str().and_then(Version::from_api_version) == Some(Version::V1beta1);
-    let all = |table, object: &Value| [limited(table, object), unknown(table, object)].concat();
+    let all = |table, object: &Value| {
+        [gateway_faults(object), limited(table, object), unknown(table, object)].concat()
+    };
     match object["kind"].as_str() {
         Some("GarageCluster") if is_flat => match convert_value(object, Version::V1beta2) {
             Ok(converted) => all(CLUSTER, &converted),

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::Values::{Any, Missing, Only, Present};
+use super::gateways::is_edge;
 use super::{Limit, Row, Support, Values};
 
 type Names = &'static [&'static str];
@@ -72,7 +73,9 @@ fn has_other_type(object: &Value) -> bool {
 fn advertises_nothing(object: &Value) -> bool {
     let (storage, endpoint) = (&object["spec"]["storage"], &object["spec"]["publicEndpoint"]);
     let is_per_node = endpoint["type"] == "LoadBalancer" && endpoint["loadBalancer"]["perNode"] == true;
-    if has_default_group(object) {
+    if is_edge(object) {
+        is_per_node
+    } else if has_default_group(object) {
         storage["replicas"] != 1
             && storage["rpcPublicAddr"].as_str().is_none_or(str::is_empty)
             && !is_per_node
@@ -83,11 +86,6 @@ fn advertises_nothing(object: &Value) -> bool {
 
 fn has_pools(object: &Value) -> bool {
     object["spec"]["storage"]["nodeLocalPools"].as_array().is_some_and(|pools| !pools.is_empty())
-}
-
-fn has_gateways(object: &Value) -> bool {
-    let gateway = &object["spec"]["gateway"];
-    *gateway != false && gateway["replicas"] != 0
 }
 
 fn is_storage_node(object: &Value) -> bool {
@@ -146,8 +144,8 @@ pub static CLUSTER: &[Row] = &[
     remark(&["storage"], &["nodeSelector", "rpcPublicAddr"], "For members on claims."),
     run(GROUP_VOLUMES, CLAIM),
     run(&["storage.data.paths[]"], &["path", "capacity", "readOnly"]),
-    run(&["storage.pvcRetentionPolicy"], &["whenDeleted", "whenScaled"]),
-    run(&["storage.podDisruptionBudget"], &["enabled", "minAvailable", "maxUnavailable"]),
+    run(&["storage.pvcRetentionPolicy", "gateway.pvcRetentionPolicy"], &["whenDeleted", "whenScaled"]),
+    run(&["storage.podDisruptionBudget", "gateway.podDisruptionBudget"], &["enabled", "minAvailable", "maxUnavailable"]),
     run(&["storage.nodeLocalPools[]"], &["name", "selector", "capacity"]),
     run(&["storage.nodeLocalPools[].metadata", "storage.nodeLocalPools[].data"], &["hostPath", "hostPathType"]),
     run(&["storage.nodeLocalPools[].dataPaths[]"], &["path", "hostPath", "hostPathType", "capacity", "readOnly"]),
@@ -221,19 +219,27 @@ pub static CLUSTER: &[Row] = &[
     remark(&["layoutManagement"], &["autoApply"], "With `false`, you assign the role of every new member yourself."),
     run(&["layoutManagement"], &["siteRole"]),
     run(&["layoutManagement.redundancyVerification"], &["onTopologyChange", "interval", "schedule", "timeZone", "afterOutage"]),
-    remark(&["connectTo"], &["adminApiEndpoint", "adminTokenSecretRef", "rpcSecretRef"], "For a handle."),
-    remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle, in its own namespace."),
+    remark(&["connectTo"], &["adminApiEndpoint", "adminTokenSecretRef", "rpcSecretRef"], "For a handle or edge gateways."),
+    remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle or edge gateways, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
     run(&["maintenance"], &["suspended"]),
     run(&["updateStrategy"], &["type"]),
     run(&["workers"], &["scrubTranquility", "resyncWorkerCount", "resyncTranquility", "refillSpeed"]),
-    breaks(
-        TOP,
-        &["gateway"],
-        Present,
-        "the operator does not create, update or reconnect gateways; send clients to the storage members, or run gateways yourself",
-    )
-    .only_if(has_gateways),
+    run(&["gateway"], &["replicas", "rpcPublicAddr", "readinessProbe", "nodeSelector"]),
+    run(&["gateway"], POD),
+    run(&["gateway.metadata"], &["size", "storageClassName", "accessModes", "selector", "labels", "annotations"]),
+    ignored(
+        &["gateway.metadata"],
+        &["paths", "dataSourceRef", "volumeClaimTemplateSpec", "volumeAttributesClassName"],
+        Any,
+        "the claims of gateways are created without it; remove the field",
+    ),
+    ignored(
+        &["gateway.metadata"],
+        &["type"],
+        Only("EmptyDir"),
+        "the gateways run, but each new Pod loses its identity and changes the layout; use PersistentVolumeClaim",
+    ),
     breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT)
         .when("for ExternalIP, Headless, pools, or one address for several members", |it| has_other_type(it) || advertises_nothing(it)),
     breaks(
@@ -291,7 +297,8 @@ pub static CLUSTER: &[Row] = &[
         "only the pool's selector chooses its Nodes; move the labels there",
     ),
     ignored(&["remoteClusters[]"], &["defaultCapacity"], Any, "the operator assigns no roles to other sites; remove the field"),
-    ignored(&["connectTo"], &["bootstrapPeers"], Any, "only gateways would use these peers; remove the field"),
+    ignored(&["connectTo"], &["bootstrapPeers"], Any, "only gateways would use these peers; remove the field")
+        .when("for a handle", |object| !is_edge(object)),
     ignored(&["connectTo.clusterRef"], &["kubeConfigSecretRef"], Any, OTHER_KUBERNETES),
     ignored(&["security"], &["tls"], Any, "Garage has no TLS settings; terminate TLS in a proxy"),
     ignored(&["logging"], &["journald"], Any, JOURNALD),
@@ -325,12 +332,13 @@ pub static NODE: &[Row] = &[
     run(&["network"], &["rpcPublicAddr"]),
     run(&["maintenance"], &["suspended"]),
     run(&["logging"], &["level", "syslog"]),
-    breaks(
+    ignored(
         TOP,
         &["gateway"],
         Any,
-        "the operator does not create, update or reconnect this gateway; run it yourself",
-    ),
+        "this object gives no role, because the gateways of a Follower need none on the Writer; delete it",
+    )
+    .when("with `external`", |object| object["spec"]["external"].is_object()),
     remark(
         &["external"],
         &["address", "port"],

@@ -133,7 +133,7 @@ fn defaults_and_the_zero_values_that_garage_operator_stores_are_supported() {
 fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
     let remote = json!({"name": "b", "zone": "b", "connection": {"adminApiEndpoint": "http://b:3903"}});
     for (more, expected) in [
-        (json!({"gateway": {}}), "spec.gateway!"),
+        (json!({"gateway": {"rpcPublicAddr": "a:3901"}}), "spec.gateway.rpcPublicAddr!"),
         (
             json!({"remoteClusters": [remote], "network": {"rpcPublicAddr": "a:3901"}}),
             "spec.network.rpcPublicAddr!",
@@ -162,7 +162,34 @@ fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
         assert_eq!(named(&convert_value(&cluster, Version::V1beta1).unwrap()), [expected]);
     }
     let edge = json!({"gateway": true, "replicas": 2, "connectTo": {"clusterRef": {"name": "main"}}});
-    assert_eq!(named(&object("GarageCluster", "v1beta1", &edge)), ["spec.gateway!"]);
+    assert_eq!(named(&object("GarageCluster", "v1beta1", &edge)), ["spec.admin.adminTokenSecretRef!"]);
+}
+
+#[test]
+fn what_keeps_an_edge_gateway_from_working_is_named() {
+    let secret = json!({"name": "s", "key": "k"});
+    let edge = json!({
+        "gateway": {"replicas": 1, "rpcPublicAddr": "a:3901"}, "admin": {"adminTokenSecretRef": secret},
+        "connectTo": {"adminApiEndpoint": "http://b:3903", "adminTokenSecretRef": secret, "rpcSecretRef": secret},
+    });
+    assert_eq!(named(&object("GarageCluster", "v1beta2", &edge)), [""; 0]);
+    for (pointer, value, field) in [
+        ("/gateway/replicas", json!(2), "gateway.rpcPublicAddr"),
+        ("/gateway/rpcPublicAddr", json!("a-{ordinal}:3901"), "gateway.rpcPublicAddr"),
+        ("/admin", Value::Null, "admin.adminTokenSecretRef"),
+        ("/connectTo/adminApiEndpoint", json!(""), "connectTo.adminApiEndpoint"),
+        ("/connectTo/adminTokenSecretRef", Value::Null, "connectTo.adminTokenSecretRef"),
+        ("/connectTo/rpcSecretRef", Value::Null, "connectTo.rpcSecretRef"),
+        (
+            "/connectTo",
+            json!({"clusterRef": {"name": "b", "namespace": "other"}}),
+            "connectTo.clusterRef.namespace",
+        ),
+    ] {
+        let mut spec = edge.clone();
+        *spec.pointer_mut(pointer).unwrap() = value;
+        assert_eq!(named(&object("GarageCluster", "v1beta2", &spec)), [format!("spec.{field}!")]);
+    }
 }
 
 #[test]
@@ -174,7 +201,8 @@ fn what_a_node_does_not_get_is_named() {
         named(&object("GarageNode", "v1beta1", &spec))
     };
     assert!(node(json!({"storage": {"data": {"existingClaim": "data"}}})).is_empty());
-    assert_eq!(node(json!({"gateway": true, "storage": {"data": {"type": "EmptyDir"}}})), ["spec.gateway!"]);
+    assert_eq!(node(json!({"gateway": true, "storage": {"data": {"type": "EmptyDir"}}})), [""; 0]);
+    assert_eq!(node(json!({"gateway": true, "external": {"address": "b"}})), ["spec.gateway"]);
     assert_eq!(
         node(json!({"external": {"address": "b", "remoteClusterRef": {"name": "b"}}})),
         ["spec.external.remoteClusterRef"]
@@ -227,10 +255,10 @@ fn a_memory_size_without_its_unit_gets_a_warning_once() {
 
 #[test]
 fn admission_warns_only_about_what_a_change_adds() {
-    let old = site(&json!({"gateway": {}}));
+    let old = site(&json!({"gateway": {"replicas": 51}}));
     assert_eq!(warnings(None, &old).len(), 1);
     let added =
-        warnings(Some(&old), &site(&json!({"gateway": {"replicas": 3}, "deletionPolicy": "Drain", "é": 1})));
+        warnings(Some(&old), &site(&json!({"gateway": {"replicas": 52}, "deletionPolicy": "Drain", "é": 1})));
     assert_eq!(added.len(), 2, "{added:?}");
     assert!(
         added[0].starts_with("spec.deletionPolicy: Drain is not supported: ") && added[1].is_ascii(),

@@ -23,6 +23,9 @@ pub const METADATA_MOUNT: &str = "/data/metadata";
 /// The size of a volume that the spec gives none.
 const DEFAULT_SIZE: &str = "10Gi";
 
+/// The same for a gateway.
+const GATEWAY_SIZE: &str = "1Gi";
+
 /// The granted size of each volume whose claim has ever been bound, by the volume's name.
 pub type BoundVolumes = BTreeMap<String, Quantity>;
 
@@ -187,6 +190,23 @@ impl Volumes {
         Ok(volumes)
     }
 
+    /// Reads `spec.storage` of a gateway, which has no data volume. If its metadata is in an `emptyDir`, this also returns that.
+    pub fn of_gateway(storage: Option<&Value>) -> Result<(Self, Option<Value>), String> {
+        let mut written = Written::read("metadata", &storage.unwrap_or(&Value::Null)["metadata"])?;
+        let empty_dir = written.volume.r#type.take_if(|it| *it == VolumeType::EmptyDir);
+        let empty_dir = empty_dir
+            .map(|_| written.volume.size.as_ref().map_or(json!({}), |size| json!({ "sizeLimit": size })));
+        let claim = written.claim("metadata", Some(GATEWAY_SIZE))?;
+        let metadata = Volume {
+            name: "metadata".into(),
+            mount: METADATA_MOUNT.into(),
+            claim,
+            capacity: None,
+            read_only: false,
+        };
+        Ok((Self { metadata, data: Vec::new() }, empty_dir))
+    }
+
     /// The volumes of each member of the default group.
     pub fn of_group(tier: &StorageTier) -> Result<Self, String> {
         Self::of_node(Some(&group_storage(tier)?))
@@ -344,18 +364,26 @@ pub fn slot_name(cluster: &str, ordinal: usize) -> String {
     format!("{cluster}-storage-{ordinal}")
 }
 
+/// A volume of a tier, as a generated GarageNode has it.
+fn generated_volume(volume: Option<&VolumeSpec>, default_size: &str) -> VolumeSpec {
+    let volume = volume.cloned().unwrap_or_default();
+    VolumeSpec {
+        r#type: volume.r#type.or(Some(VolumeType::PersistentVolumeClaim)),
+        size: volume.size.or_else(|| quantity(default_size)),
+        volume_claim_template_spec: None,
+        paths: Vec::new(),
+        ..volume
+    }
+}
+
+/// `spec.storage` of the gateways with this `spec.gateway.metadata`.
+pub fn gateway_storage(metadata: Option<&VolumeSpec>) -> Value {
+    json!({ "metadata": generated_volume(metadata, GATEWAY_SIZE) })
+}
+
 /// `spec.storage` of the default group's GarageNodes.
 pub fn group_storage(tier: &StorageTier) -> Result<Value, String> {
-    let plain = |volume: Option<&VolumeSpec>| {
-        let volume = volume.cloned().unwrap_or_default();
-        VolumeSpec {
-            r#type: volume.r#type.or(Some(VolumeType::PersistentVolumeClaim)),
-            size: volume.size.or_else(|| quantity(DEFAULT_SIZE)),
-            volume_claim_template_spec: None,
-            paths: Vec::new(),
-            ..volume
-        }
-    };
+    let plain = |volume| generated_volume(volume, DEFAULT_SIZE);
     let (metadata, data) = (plain(tier.metadata.as_ref()), plain(tier.data.as_ref()));
     let paths = tier.data.as_ref().map_or(&[][..], |data| &data.paths);
     if paths.is_empty() {

@@ -199,6 +199,17 @@ pub fn decide(
     }
 }
 
+/// E4: a gateway keeps its saved peers only in the place where it saved them. It has no other way to find nodes, so it always starts.
+pub fn decide_for_gateway(disks: &Disks, here: &Place) -> Decision {
+    let memory = Some(Memory { place: Some(here.clone()), blocks_found_at: None })
+        .filter(|memory| *memory != disks.memory);
+    Decision {
+        report: Report { identity: disks.identity, ..Report::default() },
+        sets_peers_aside: memory.is_some(),
+        memory,
+    }
+}
+
 /// The report of a check that could not read or write what it depends on.
 pub fn failed(error: &str, here: &Place, list: Option<&List>) -> Report {
     let why =

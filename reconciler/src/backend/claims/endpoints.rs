@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use crate::act::{Action, Kind, Object};
 use crate::backend::objects::delete;
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::desired::model::Site;
 use crate::site::members::identity;
 use crate::site::problem::Problem;
@@ -146,8 +147,14 @@ pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
 
 /// Whether the GarageCluster or one of its GarageNodes owns the Service, or did before a restore.
 fn belongs_to_site(site: &Site, view: &KubernetesView, service: &Service) -> bool {
-    let is_of_site =
-        |uid: &String| *uid == site.id.uid || members(view).any(|node| node.uid().as_ref() == Some(uid));
+    let is_of_site = |uid: &String| {
+        *uid == site.id.uid
+            || view
+                .garage_nodes
+                .iter()
+                .flat_map(|nodes| nodes.values())
+                .any(|node| node.uid().as_ref() == Some(uid))
+    };
     service.owner_references().iter().any(|owner| is_of_site(&owner.uid))
         || owners::is_orphan(&site.id, &json!(service))
 }
@@ -165,21 +172,15 @@ pub(super) enum Address {
     Pending(String),
 }
 
-/// The address of each member, by the name of its GarageNode.
-pub(super) fn addresses(site: &Site, view: &KubernetesView) -> BTreeMap<String, Address> {
-    // `plan` reports an invalid endpoint.
-    let services = wanted(view).unwrap_or_default();
-    let given = |address: Option<&String>| {
-        Some(identity::with_port(site, address.filter(|it| !it.is_empty())?.clone()))
-    };
-    let of_service = |member: Option<String>, found: fn(String) -> Address| {
-        let wanted = services.iter().find(|it| it.member == member)?;
-        let service = view.services.get(&wanted.name);
+impl Wanted {
+    /// `None` if a Service of the user has its name.
+    fn address(&self, site: &Site, view: &KubernetesView, found: fn(String) -> Address) -> Option<Address> {
+        let service = view.services.get(&self.name);
         if service.is_some_and(|service| !belongs_to_site(site, view, service)) {
             return None;
         }
-        let (host, port) = if wanted.endpoint.is_node_port {
-            (wanted.endpoint.external_addresses.iter().flatten().next(), wanted.endpoint.node_port())
+        let (host, port) = if self.endpoint.is_node_port {
+            (self.endpoint.external_addresses.iter().flatten().next(), self.endpoint.node_port())
         } else {
             let ingress =
                 service.and_then(|it| it.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first());
@@ -191,8 +192,38 @@ pub(super) fn addresses(site: &Site, view: &KubernetesView) -> BTreeMap<String, 
         Some(match host {
             Some(host) if host.contains(':') => found(format!("[{host}]:{port}")),
             Some(host) => found(format!("{host}:{port}")),
-            None => Address::Pending(wanted.name.clone()),
+            None => Address::Pending(self.name.clone()),
         })
+    }
+}
+
+/// The Service that the `publicEndpoint` of a gateway asks for, and its address. An edge gateway has no GarageNode.
+pub(super) fn of_gateway(
+    site: &Site,
+    view: &KubernetesView,
+    node: Option<String>,
+    endpoint: Option<&Value>,
+) -> Result<Option<(Object, Address)>, String> {
+    let Some(endpoint) = Endpoint::read(endpoint)? else { return Ok(None) };
+    let wanted =
+        Wanted { name: format!("{}-rpc", node.as_ref().unwrap_or(&site.id.name)), member: node, endpoint };
+    let mut service = render(site, &wanted);
+    service.value["metadata"]["labels"][label::TIER] = label::TIER_GATEWAY.into();
+    if wanted.member.is_none() {
+        service.value["spec"]["selector"] = labels::gateway_selector(&site.id);
+    }
+    Ok(Some((service, wanted.address(site, view, Address::Own).unwrap_or(Address::None))))
+}
+
+/// The address of each member, by the name of its GarageNode.
+pub(super) fn addresses(site: &Site, view: &KubernetesView) -> BTreeMap<String, Address> {
+    // `plan` reports an invalid endpoint.
+    let services = wanted(view).unwrap_or_default();
+    let given = |address: Option<&String>| {
+        Some(identity::with_port(site, address.filter(|it| !it.is_empty())?.clone()))
+    };
+    let of_service = |member: Option<String>, found: fn(String) -> Address| {
+        services.iter().find(|it| it.member == member)?.address(site, view, found)
     };
     let own = |node: &GarageNode| {
         let address = given(node.spec.network.as_ref().and_then(|network| network.rpc_public_addr.as_ref()));
@@ -260,15 +291,18 @@ pub(crate) fn plan(
             actions.extend(objects::reconcile(&site.id, render(site, wanted), found, problems));
         }
     }
-    if view.cluster.has_dormant_federation_fields() || !site.not_managed.is_empty() {
+    if view.cluster.has_dormant_federation_fields()
+        || view.cluster.spec.gateway.is_some() && view.cluster.has_dormant_gateways()
+    {
         return;
     }
     let is_unwanted = |name: &String| {
         name.ends_with("-rpc") && *name != site.id.name && all.iter().all(|it| it.name != *name)
     };
-    let unwanted = view
-        .services
-        .iter()
-        .filter(|(name, service)| is_unwanted(name) && owners::is_ours(&site.id, &json!(service.as_ref())));
+    let unwanted = view.services.iter().filter(|(name, service)| {
+        is_unwanted(name)
+            && !is_of_gateway(&service.metadata)
+            && owners::is_ours(&site.id, &json!(service.as_ref()))
+    });
     actions.extend(unwanted.filter_map(|(_, service)| delete(Kind::Service, service.as_ref())));
 }

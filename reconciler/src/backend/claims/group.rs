@@ -31,7 +31,7 @@ pub(super) const LIMIT: usize = 50;
 const OPTIONAL: [&str; 5] = ["tags", "zoneFrom", "network", "env", "envFrom"];
 
 /// The slot that a generated GarageNode fills. garage-operator fills a slot under another name after it replaced a member.
-fn slot(record: &Record) -> &str {
+pub(super) fn slot(record: &Record) -> &str {
     record.value["metadata"]["labels"][label::AUTO_NODE_SLOT].as_str().unwrap_or(&record.name)
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn plan(
                 if let Some(member) = recorded(cluster).iter().find(|it| it.slot == *place) {
                     spec.insert("storage".into(), wanted.storage_with(&member.existing_claims));
                 }
-                actions.push(create(site, place, name, spec));
+                actions.push(create(site, label::TIER_STORAGE, place, name, &spec.into()));
             }
             continue;
         };
@@ -198,7 +198,12 @@ pub(crate) fn plan(
         } else if wanted.exceeds_grant(view, record) {
             spec.retain(|key, _| key != "capacity");
         }
-        actions.extend(record.update(&node_labels(site, place), &json!({}), &spec.into(), &OPTIONAL));
+        actions.extend(record.update(
+            &node_labels(site, label::TIER_STORAGE, place),
+            &json!({}),
+            &spec.into(),
+            &OPTIONAL,
+        ));
     }
 }
 
@@ -310,30 +315,27 @@ fn pointer(volume: &str) -> String {
     volume.strip_prefix("data-").map_or_else(|| format!("/{volume}"), |index| format!("/dataPaths/{index}"))
 }
 
-fn node_labels(site: &Site, slot: &str) -> Value {
+pub(super) fn node_labels(site: &Site, tier: &str, slot: &str) -> Value {
     json!({
         label::CLUSTER: site.id.name,
-        label::TIER: label::TIER_STORAGE,
+        label::TIER: tier,
         label::APP_MANAGED_BY: label::MANAGED_BY_NODE,
         label::AUTO_NODE_SLOT: slot,
     })
 }
 
-fn create(site: &Site, slot: &str, name: &str, spec: Map<String, Value>) -> Action {
+pub(super) fn create(site: &Site, tier: &str, slot: &str, name: &str, spec: &Value) -> Action {
     let metadata = json!({
         "name": name,
         "namespace": site.id.namespace,
-        "labels": node_labels(site, slot),
+        "labels": node_labels(site, tier, slot),
         "ownerReferences": labels::owner(&site.id),
     });
-    Action::Create(Object::new(
-        Kind::GarageNode,
-        json!({ "metadata": metadata, "spec": Value::Object(spec) }),
-    ))
+    Action::Create(Object::new(Kind::GarageNode, json!({ "metadata": metadata, "spec": spec })))
 }
 
 /// With `layoutPolicy: Manual`, a generated GarageNode becomes the user's. Nothing else about the member changes.
-fn hand_over(site: &Site, record: &Record) -> Action {
+pub(super) fn hand_over(site: &Site, record: &Record) -> Action {
     let metadata = &record.value["metadata"];
     let owners = metadata["ownerReferences"].as_array().into_iter().flatten();
     let others: Vec<&Value> = owners.filter(|owner| owner["uid"] != *site.id.uid).collect();

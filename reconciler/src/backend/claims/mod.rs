@@ -4,6 +4,8 @@
 //! The default group only writes GarageNodes ([`group`]). Everything else follows from a GarageNode, whoever wrote it.
 
 pub(crate) mod endpoints;
+pub(crate) mod gateway;
+pub(crate) mod gateway_group;
 pub(crate) mod group;
 pub(crate) mod guards;
 pub(crate) mod live;

@@ -10,6 +10,7 @@ use holdfast_crds::names::label;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::problem::Problem;
 
 /// The number of GarageNodes that describe members on claims.
@@ -33,8 +34,11 @@ pub(crate) fn is_allowed(view: &KubernetesView) -> bool {
     if let Some(recorded) = cluster.status.as_ref().and_then(|status| status.runs_claim_members) {
         return recorded;
     }
-    let ran_claims = view.claims.values().any(|claim| claim.labels().contains_key(label::NODE))
-        || !view.stateful_sets.is_empty() && written(view) > 0;
+    let ran_claims = view
+        .claims
+        .values()
+        .any(|claim| claim.labels().contains_key(label::NODE) && !is_of_gateway(&claim.metadata))
+        || view.stateful_sets.values().any(|set| !is_of_gateway(&set.metadata)) && written(view) > 0;
     ran_claims || !ran_pools(view) || !is_asked(view)
 }
 

@@ -54,9 +54,17 @@ fn member_labels(site: &Site, member: &OnClaims) -> Map<String, Value> {
     let mut all = labels::cluster(&site.id);
     all.insert(label::APP_COMPONENT.into(), label::COMPONENT_NODE.into());
     all.insert(label::NODE.into(), member.name().into());
-    all.insert(label::TIER.into(), label::TIER_STORAGE.into());
-    all.insert(label::STORAGE_GROUP.into(), label::STORAGE_GROUP_DEFAULT.into());
+    all.insert(label::TIER.into(), tier(member).into());
+    match &member.gateway {
+        None => all.extend([(label::STORAGE_GROUP.into(), label::STORAGE_GROUP_DEFAULT.into())]),
+        Some(gateway) if gateway.is_edge => return labels::gateways(&site.id),
+        Some(_) => {}
+    }
     all
+}
+
+const fn tier(member: &OnClaims) -> &'static str {
+    if member.gateway.is_some() { label::TIER_GATEWAY } else { label::TIER_STORAGE }
 }
 
 /// What a StatefulSet is rendered from.
@@ -113,11 +121,16 @@ impl Workload<'_> {
         for volume in self.volumes.all() {
             if templated(volume) {
                 volumes.mount(&volume.name, &volume.mount, false);
+            } else if let Some(empty_dir) = member.gateway.as_ref().and_then(|it| it.empty_dir.as_ref()) {
+                volumes.add(&volume.name, &volume.mount, false, json!({ "emptyDir": empty_dir }));
             } else {
                 let source =
                     json!({ "persistentVolumeClaim": { "claimName": volume.claim_name(member.name()) } });
                 volumes.add(&volume.name, &volume.mount, false, source);
             }
+        }
+        if member.gateway.is_some() {
+            volumes.add_empty_data();
         }
         for file in &secrets.files {
             let items = json!([{ "key": file.key, "path": file.path }]);
@@ -134,7 +147,7 @@ impl Workload<'_> {
             && member.template.topology_spread_constraints.is_none()
         {
             let members =
-                json!({ "matchLabels": { label::CLUSTER: site.id.name, label::TIER: label::TIER_STORAGE } });
+                json!({ "matchLabels": { label::CLUSTER: site.id.name, label::TIER: tier(member) } });
             let term = json!({ "topologyKey": "kubernetes.io/hostname", "labelSelector": members });
             let preferred = json!([{ "weight": 100, "podAffinityTerm": term }]);
             placement.insert("affinity".into(), json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": preferred } }));
@@ -148,6 +161,7 @@ impl Workload<'_> {
             volumes,
             placement,
             labels: member_labels(site, member),
+            readiness_probe: member.gateway.as_ref().map(|it| &it.readiness_probe),
         };
         pod::template(site, &parts)
     }

@@ -21,6 +21,7 @@ use super::workloads::{RETENTION, patch};
 use super::{group, volumes};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::members::removed;
 use crate::site::updates::adoption;
 
@@ -96,7 +97,10 @@ fn give_up(view: &KubernetesView) -> Vec<Action> {
         existing.extend(group::existing_claims(&volumes).into_values());
     }
     let mut actions: Vec<Action> = members(view).filter_map(|set| set_policy(set, "Delete")).collect();
-    let live = view.claims.values().filter(|claim| claim.metadata.deletion_timestamp.is_none());
+    let live = view
+        .claims
+        .values()
+        .filter(|claim| claim.metadata.deletion_timestamp.is_none() && !is_of_gateway(&claim.metadata));
     for claim in live.filter(|claim| !existing.contains(&claim.name_any())) {
         let Some(member) = created_for(claim) else { continue };
         actions.extend(match view.stateful_sets.get(member) {
@@ -146,7 +150,7 @@ fn release_all(view: &KubernetesView) -> Vec<Action> {
     members(view).flat_map(|set| release(view, &set.name_any())).collect()
 }
 
-/// The StatefulSets of storage members. Another operator may have left one for a gateway.
+/// The StatefulSets of storage members.
 fn members(view: &KubernetesView) -> impl Iterator<Item = &StatefulSet> {
     let all = view.stateful_sets.values().map(AsRef::as_ref);
     all.filter(|set| set.labels().get(label::TIER).is_some_and(|tier| tier == label::TIER_STORAGE))

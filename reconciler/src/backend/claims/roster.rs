@@ -93,24 +93,13 @@ fn describe<'a>(
     let set = stateful_set(view, spec);
     let node = pod.and_then(pods::node_name).or_else(|| record.last_node());
     let node = node.and_then(|name| view.nodes.get(name)).map(AsRef::as_ref);
-    let template = set.and_then(|set| Some(&set.spec.as_ref()?.template));
-    let revision = set.and_then(|set| {
-        set.status
-            .as_ref()
-            .filter(|it| it.observed_generation == set.metadata.generation)?
-            .update_revision
-            .as_ref()
-    });
-    let is_current = |pod| {
-        pods::is_from(template, pod) || pods::lost_its_hashes(pod, "controller-revision-hash", revision)
-    };
     Member {
         name: spec.member_name.clone(),
         profile: &PROFILE,
         record: Some(record),
         node,
         pod,
-        is_current: template.is_some() && pod.is_some_and(is_current),
+        is_current: set.zip(pod).is_some_and(|(set, pod)| pods::is_current(set, pod)),
         process: pod.and_then(|pod| Process::read(site, pod, input)),
         recorded: None,
         has_workload: set.is_some(),

@@ -7,6 +7,7 @@ use holdfast_crds::node::{GarageNode, GarageNodeSpec};
 use holdfast_crds::spec::PodFields;
 use holdfast_crds::v1beta2::StorageTier;
 use holdfast_crds::{destructive, extras};
+use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -39,26 +40,40 @@ pub(crate) fn read(
     let mut addresses = endpoints::addresses(site, view);
     let describe = |(member_name, node): (MemberName, &std::sync::Arc<GarageNode>)| {
         let address = addresses.remove(&node.name_any()).unwrap_or(Address::None);
-        member(site, tier, settings, (member_name, address), node, problems)
+        let volumes = Volumes::of_node(node.spec.storage.as_ref());
+        member(site, Tier::from(tier), settings, (member_name, address, volumes), node, problems)
     };
     members.map(describe).collect()
 }
 
-fn member(
+/// The fields that a GarageNode takes from its tier.
+#[derive(Clone, Copy)]
+pub(super) struct Tier<'a> {
+    pub(super) pod: &'a PodFields,
+    pub(super) env: &'a [EnvVar],
+    pub(super) env_from: &'a [EnvFromSource],
+}
+
+impl<'a> From<&'a StorageTier> for Tier<'a> {
+    fn from(tier: &'a StorageTier) -> Self {
+        Self { pod: &tier.pod, env: &tier.env, env_from: &tier.env_from }
+    }
+}
+
+pub(super) fn member(
     site: &Site,
-    tier: &StorageTier,
+    tier: Tier<'_>,
     settings: &Settings,
-    (member, address): (MemberName, Address),
+    (member, address, volumes): (MemberName, Address, Result<Volumes, String>),
     node: &GarageNode,
     problems: &mut Vec<Problem>,
 ) -> OnClaims {
     let own = &node.spec;
-    let pod = pod_fields(&tier.pod, &own.pod);
-    let volumes =
-        extras::check(&pod).and_then(|()| Volumes::of_node(own.storage.as_ref())).inspect_err(|why| {
-            let message = format!("the operator does not apply GarageNode {member}: {why}");
-            problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
-        });
+    let pod = pod_fields(tier.pod, &own.pod);
+    let volumes = extras::check(&pod).and(volumes).inspect_err(|why| {
+        let message = format!("the operator does not apply GarageNode {member}: {why}");
+        problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
+    });
     let volumes = volumes.ok();
     let (public_address, advertised_address, pending_service) = match address {
         Address::None => (None, None, None),
@@ -112,6 +127,7 @@ fn member(
         asked_image,
         withheld_image: None,
         newest: None,
+        gateway: None,
     }
 }
 
@@ -170,10 +186,10 @@ fn pod_fields(tier: &PodFields, own: &PodFields) -> PodFields {
 }
 
 /// Variables are merged by name, and the GarageNode's win.
-fn template(tier: &StorageTier, own: &GarageNodeSpec, pod: &PodFields) -> PodTemplate {
+fn template(tier: Tier<'_>, own: &GarageNodeSpec, pod: &PodFields) -> PodTemplate {
     let inherited = tier.env.iter().filter(|variable| own.env.iter().all(|it| it.name != variable.name));
     let env: Vec<_> = inherited.chain(&own.env).cloned().collect();
-    spec::template(pod, &env, if own.env_from.is_empty() { &tier.env_from } else { &own.env_from })
+    spec::template(pod, &env, if own.env_from.is_empty() { tier.env_from } else { &own.env_from })
 }
 
 fn launch(site: &Site, own: &GarageNodeSpec) -> Launch {

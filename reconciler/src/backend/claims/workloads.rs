@@ -112,12 +112,8 @@ impl Planner<'_> {
         if starts {
             volumes::plan(self.site, spec, self.input, self.now, step, problems);
         }
-        // A StatefulSet that was created without an affinity gets none, so that its Pod does not become outdated.
-        let spreads = found.is_none_or(|set| {
-            set.spec.iter().flat_map(|it| &it.template.spec).any(|pod| pod.affinity.is_some())
-        });
         let workload = Workload {
-            spreads,
+            spreads: spreads(found),
             site: self.site,
             member: spec,
             volumes,
@@ -210,6 +206,11 @@ impl Planner<'_> {
     }
 }
 
+/// A StatefulSet that was created without an affinity gets none, so that its Pod does not become outdated.
+pub(super) fn spreads(found: Option<&StatefulSet>) -> bool {
+    found.is_none_or(|set| set.spec.iter().flat_map(|it| &it.template.spec).any(|pod| pod.affinity.is_some()))
+}
+
 /// Whether Garage was started in the member's Pod.
 fn has_run(member: &Member<'_>) -> bool {
     member.pod.and_then(pods::garage_status).is_some_and(pods::was_started)
@@ -237,7 +238,7 @@ fn start(set: &StatefulSet) -> Action {
 }
 
 /// Brings the fields that can be changed up to date. The selector, the Service name and the claim templates stay.
-fn update(
+pub(super) fn update(
     found: &StatefulSet,
     wanted: Object,
     problems: &mut Vec<Problem>,

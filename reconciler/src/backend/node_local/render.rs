@@ -52,6 +52,7 @@ fn template(
     placement.insert("nodeSelector".into(), json!({ activation_label: token }));
     placement.insert("schedulingGates".into(), json!([{ "name": SCHEDULING_GATE }]));
     let parts = Parts {
+        readiness_probe: None,
         image: &pool.image,
         launch: &site.launch(),
         template: &pool.template,

@@ -12,11 +12,9 @@ use kube::core::ObjectMeta;
 use super::{Kind, Shared};
 use crate::buckets::secret::{Addresses, entry};
 use crate::buckets::{Failure, may_clean_up, trust};
+use crate::controllers::admin::endpoint_client;
 use crate::controllers::admin_clients;
-use crate::garage::{self, AdminUrl, Client, Health};
-
-/// The entry of a handle's token Secret with additional CA certificates.
-const CA_ENTRY: &str = "ca.crt";
+use crate::garage::{Client, Health};
 
 /// A cluster whose Admin API has just answered.
 #[derive(Debug, Clone)]
@@ -151,42 +149,31 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
     let (index, health) =
         best.ok_or_else(|| Failure::cluster(format!("the Admin API of GarageCluster {there} {why}")))?;
     clients[..=index].rotate_right(1);
-    let addresses = addresses(&target, &shared.settings.cluster_domain);
+    let addresses =
+        addresses(if has_own_service(&named) { &named } else { &target }, &shared.settings.cluster_domain);
     Ok(Connection { named, target, clients, health, addresses })
 }
 
 async fn handle_client(shared: &Shared, name: &Name, to: &ConnectTo) -> Result<Client, Failure> {
-    let (Some(url), Some(source)) = (set(to.admin_api_endpoint.as_ref()), &to.admin_token_secret_ref) else {
-        return Err(misconfigured(
-            name,
-            "set spec.connectTo.adminApiEndpoint and spec.connectTo.adminTokenSecretRef",
-        ));
+    let secret = match &to.admin_token_secret_ref {
+        Some(source) => shared.secret(&Name::new(&name.namespace, &source.name)).await?,
+        None => None,
     };
-    let url: AdminUrl = url.parse().map_err(|error| {
-        misconfigured(name, &format!("spec.connectTo.adminApiEndpoint is invalid: {error}"))
-    })?;
-    let missing = || {
-        misconfigured(
-            name,
-            &format!("Secret {} has no entry {} with the admin token; create it", source.name, source.key),
-        )
-    };
-    let secret = shared.secret(&Name::new(&name.namespace, &source.name)).await?.ok_or_else(missing)?;
-    let token = garage::Secret::new(entry(&secret, &source.key).ok_or_else(missing)?);
-    let http = match entry(&secret, CA_ENTRY) {
-        Some(pem) => shared.context.http.with_ca(pem.as_bytes()).map_err(|error| {
-            misconfigured(name, &format!("entry {CA_ENTRY} of Secret {} is invalid: {error}", source.name))
-        })?,
-        None => shared.context.http.clone(),
-    };
-    Ok(Client::at(&http, url, token))
+    endpoint_client(&shared.context, to, secret.as_ref()).map_err(|why| misconfigured(name, &why))
+}
+
+/// Whether clients use the Service of this GarageCluster. Edge gateways with a public endpoint are found there.
+fn has_own_service(cluster: &GarageCluster) -> bool {
+    let public = cluster.spec.s3_api.as_ref().and_then(|s3| set(s3.public_endpoint.as_ref()));
+    remote(cluster).is_none()
+        || cluster.runs_edge_gateways() && cluster.spec.gateway_replicas() > 0 && public.is_none()
 }
 
 fn addresses(cluster: &GarageCluster, domain: &str) -> Addresses {
     let Name { namespace, name } = Name::of(cluster);
     let (s3, web) =
         (cluster.spec.s3_api.clone().unwrap_or_default(), cluster.spec.web_api.clone().unwrap_or_default());
-    let is_local = remote(cluster).is_none();
+    let is_local = has_own_service(cluster);
     let local = || format!("http://{name}.{namespace}.svc.{domain}:{}", s3.bind_port.unwrap_or(3900));
     let web_domain = set(web.root_domain.as_ref())
         .map(str::to_owned)

@@ -1,10 +1,12 @@
 //! Reads the inputs of `DisruptionAllowed` and writes the result.
 
 use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::conditions::DisruptionReason;
 use holdfast_crds::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
 use super::Error;
+use crate::disruption::majority;
 use crate::disruption::{self, Condition, DisruptionDecision};
 use crate::observe::Observation;
 use crate::status::Parts;
@@ -50,6 +52,12 @@ pub(super) fn shared_machine(
         &observation.garage.core.as_ref().ok()?.layout,
         site.replication_factor?,
     )
+    .or_else(|| {
+        Some(Condition::no(
+            DisruptionReason::NoSpareNode,
+            majority::without_a_machine(observation, &machines).err()?,
+        ))
+    })
 }
 
 /// Adds the decision to this reconcile's status write.

@@ -126,7 +126,7 @@ pub(super) fn connect(
     memory.remote.is_calm =
         decision.dials.is_empty() && decision.ready.reason >= FederationReason::NotCoordinated;
     let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
-    remote_io::dial(shared, &endpoints, &decision.dials, &mut memory.remote);
+    remote_io::dial(shared, &shared.context.http, &endpoints, &decision.dials, &mut memory.remote);
     Ok(())
 }
 

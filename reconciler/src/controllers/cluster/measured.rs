@@ -32,7 +32,14 @@ impl Passes {
             caches::start(&client, None, &caches::watched(true), &mut watches);
         caches::filled(&clusters, &stores, &mut wakes, Duration::from_secs(120)).await?;
         let context = Context::new(client, Leadership::always(), metrics.actions())?;
-        let shared = Shared { context, stores, settings, metrics, memories: Mutex::default() };
+        let shared = Shared {
+            context,
+            stores,
+            settings,
+            metrics,
+            layout_change: tokio::sync::Mutex::default(),
+            memories: Mutex::default(),
+        };
         Ok(Self { shared: Arc::new(shared), clusters, _wakes: wakes, _watches: watches })
     }
 

@@ -41,6 +41,7 @@ pub(super) struct Memory {
     /// The newest layout version under which it was read.
     pub ledger_layout: Option<holdfast_crds::ids::LayoutVersion>,
     pub remote: super::remote_io::Memory,
+    pub gateways: super::gateways_read::Memory,
     pub monitoring: super::monitoring_io::Memory,
     pub replace_disk: super::replace_disk_io::Memory,
     pub admission: Option<super::admission_io::Answers>,

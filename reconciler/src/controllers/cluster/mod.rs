@@ -31,6 +31,8 @@ mod disruption_io;
 mod events;
 mod factor_io;
 mod federation_io;
+mod gateways_io;
+mod gateways_read;
 mod health_metrics;
 mod ledger_io;
 mod maintenance_io;
@@ -119,6 +121,8 @@ struct Shared {
     stores: Stores,
     settings: Settings,
     metrics: Metrics,
+    /// Edge gateways share a layout with each other and with their site. Changes that were staged together would block each other.
+    layout_change: AsyncMutex<()>,
     /// Per-cluster state that saves calls. Losing it has no other effect.
     memories: Mutex<HashMap<ObjectRef<GarageCluster>, Arc<AsyncMutex<memory::Memory>>>>,
 }
@@ -160,7 +164,14 @@ pub async fn run_in(
             "cannot reconcile yet: this kind could not be listed; see the error of its watch"
         );
     }
-    let shared = Arc::new(Shared { context, stores, settings, metrics, memories: Mutex::default() });
+    let shared = Arc::new(Shared {
+        context,
+        stores,
+        settings,
+        metrics,
+        layout_change: AsyncMutex::default(),
+        memories: Mutex::default(),
+    });
     let config = Config::default().concurrency(CONCURRENCY);
     let reconciles =
         applier(reconcile, on_error, shared.clone(), clusters.clone(), requests(wakes, clusters), config);

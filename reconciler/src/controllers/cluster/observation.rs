@@ -12,7 +12,8 @@ use super::memory::Memory;
 use super::{Shared, admission_io, remote_io};
 use crate::maintenance::{self, LiveObjects};
 use crate::observe::{
-    Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
+    Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_with_gateways,
+    worker_variables,
 };
 use crate::{disruption, load, proof, proof_input, site};
 
@@ -75,7 +76,8 @@ async fn ask_members(
     // Client routing also depends on each member's own view.
     let unsure =
         shared.settings.pools.manage && site::resources::clients::is_unsure(view, memory, Timestamp::now());
-    let peer_views = proving || query_all || unsure;
+    let gateways = load::gateway_endpoints(view, memory);
+    let peer_views = proving || query_all || unsure || !gateways.is_empty();
     let settings = proof::Settings { timings: shared.timings() };
     // A disk is safe only while no other member lists a block that it lacks.
     let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
@@ -86,7 +88,8 @@ async fn ask_members(
     let known = recorded_version(&view.cluster);
     let limits = Limits::default();
     // Its responses would otherwise dominate a reconcile's memory during every other wait.
-    let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
+    let read =
+        Box::pin(observe_with_gateways(&shared.context.http, &endpoints, &gateways, known, ask, &limits));
     let mut garage = read.await;
     if shared.settings.pools.manage {
         let nodes = site::runtime::speed::needs_variables(view, &garage);

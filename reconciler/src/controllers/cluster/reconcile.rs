@@ -9,14 +9,14 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
-use super::federation_io;
 use super::memory::Memory;
 use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
-    Error, Shared, content_io, disk_check_io, disruption_io, factor_io, health_metrics, ledger_io,
-    maintenance_io, monitoring_io, rebuild_io, removal_io, replace_disk_io, rollout_io, rpc_secret_io,
+    Error, Shared, content_io, disk_check_io, disruption_io, factor_io, federation_io, gateways_io,
+    gateways_read, health_metrics, ledger_io, maintenance_io, monitoring_io, rebuild_io, removal_io,
+    replace_disk_io, rollout_io, rpc_secret_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -66,12 +66,18 @@ pub(super) async fn run(
     if let Some(why) = unreadable {
         close_budgets(shared, &live).await?;
         write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
+        if is_deleted && Box::pin(gateways_io::on_deletion(shared, &live, memory, Time::new(now))).await? {
+            return Err(Error::Load(why));
+        }
         if let Some(action) = remove_finalizer(&live.cluster).filter(|_| is_deleted) {
             shared.context.write(&action).await?;
         }
         return Err(Error::Load(why));
     }
     if is_deleted {
+        if Box::pin(gateways_io::on_deletion(shared, &live, memory, Time::new(now))).await? {
+            return Ok(Next::Active(ACTIVE));
+        }
         // Garbage collection deletes the owned objects. Nothing is launched or changed during the deletion, which another
         // controller's finalizer can prolong.
         let finalizers = live.cluster.metadata.finalizers.as_deref().unwrap_or_default();
@@ -89,7 +95,12 @@ pub(super) async fn run(
     let seen = factor_io::read(shared, &mut observation, memory).await;
     ledger_io::read(shared, &observation, memory, now).await;
     let sites = Box::pin(federation_io::read(shared, &mut observation, memory, Time::new(now))).await;
-    let mut decided = Box::pin(decide(shared, &live, &observation, (&seen, sites), memory, now)).await?;
+    let survey = sites.as_ref().map(|sites| &sites.survey);
+    let gateways =
+        Box::pin(gateways_io::read(shared, &live, &mut observation, survey, memory, Time::new(now))).await;
+    let mut decided =
+        Box::pin(decide(shared, &live, &observation, (&seen, sites, gateways.as_ref()), memory, now)).await?;
+    gateways_io::route(shared, decided.gateways.as_ref(), memory).await?;
     let members = health_metrics::members(&observation, &decided.content.health, Time::new(now));
     shared.metrics.health(&namespace, &name, members);
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
@@ -183,6 +194,7 @@ struct Decided {
     rpc_secret: rpc_secret::Decision,
     disk: replace_disk_io::Decided,
     federation: Option<(federation_io::Seen, federation::Decision)>,
+    gateways: Option<gateways_io::Decided>,
     /// The contents of this reconcile's status write.
     parts: Parts,
     places: Places,
@@ -193,12 +205,17 @@ async fn decide(
     shared: &Shared,
     live: &Live,
     observation: &Observation,
-    (seen, sites): (&factor_io::Seen, Option<federation_io::Seen>),
+    (seen, mut sites, gateways): (
+        &factor_io::Seen,
+        Option<federation_io::Seen>,
+        Option<&gateways_read::Seen>,
+    ),
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<Decided, Error> {
     let live_member = read_member(shared, &observation.kubernetes).await;
-    let named = rollout_io::read_named_pod(shared, &observation.kubernetes, now).await;
+    let record = live.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
+    let named = rollout_io::read_named_pod(shared, &observation.kubernetes, record, now).await;
     let entropy: [u8; 32] = rand::random();
     let held = maintenance::held(&observation.kubernetes);
     let of_site = site::Input {
@@ -209,6 +226,9 @@ async fn decide(
         entropy: &entropy,
     };
     let mut pools = site_plan::step(&of_site, now);
+    if gateways.is_some() {
+        gateways_io::leave_out_of_rollout(observation, &mut pools);
+    }
 
     let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
@@ -254,6 +274,11 @@ async fn decide(
     if let Some(step) = &mut disruption {
         step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
     }
+    // This keeps the next member running. The last one must still count as returned, because the gateways wait for that.
+    let no_majority = disruption::majority::without_a_member(observation).err();
+    if let Some(rolling) = pools.rolling.as_mut().filter(|it| it.obstacle.is_none()) {
+        rolling.obstacle.clone_from(&no_majority);
+    }
     let input = rollout_io::Input {
         pools: pools.rolling.as_ref(),
         disruption: disruption.as_ref(),
@@ -265,7 +290,26 @@ async fn decide(
     };
     let survey = sites.as_ref().map(|sites| &sites.survey);
     let (rollout, would_restart) = rollout_io::decide_in_turn(observation, &input, survey, now);
+    if let Some((step, why)) = disruption.as_mut().filter(|step| step.is_allowed()).zip(no_majority) {
+        step.condition = Condition::no(DisruptionReason::PreconditionsNotMet, why);
+    }
     let restarted = rollout.as_ref().and_then(|step| step.record.member.as_ref());
+    // The table of operations sees only what is stored.
+    let is_busy = restarted.is_some() && live.cluster.renewed_member().is_none()
+        || next_maintenance.map(|it| it.phase) != live.cluster.service().map(|it| it.phase)
+        || pools
+            .actions
+            .iter()
+            .chain(&maintenance.actions)
+            .chain(&removal.actions)
+            .any(Action::changes_roles);
+    let survey = sites.as_mut().map(|sites| &mut sites.survey);
+    let mut gateways =
+        Box::pin(gateways_io::decide(shared, &of_site, gateways, survey, is_busy, memory, Time::new(now)))
+            .await;
+    if let Some(gateways) = &mut gateways {
+        gateways_io::join_site(gateways, live, &mut pools);
+    }
     let federation = sites.map(|sites| {
         let local = federation::Local {
             is_caught_up: of_nodes == Some(DisruptionReason::AllCaughtUp),
@@ -326,6 +370,7 @@ async fn decide(
     rebuild_io::add_to_status(&rebuild, now, &mut parts)?;
     factor_io::add_to_status(&factor, &mut parts)?;
     federation_io::add_to_status(federation.as_ref().map(|(_, decision)| decision), &mut parts)?;
+    gateways_io::add_to_status(gateways.as_ref(), live, &mut parts)?;
     parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
@@ -346,6 +391,7 @@ async fn decide(
         rpc_secret,
         disk: replace_disk_io::Decided::default(),
         federation,
+        gateways,
         parts,
         places,
     })
@@ -416,6 +462,7 @@ async fn perform_actions(
         acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
     }
     if is_stored {
+        acted |= Box::pin(gateways_io::act(shared, live, decided.gateways.as_ref(), memory, places)).await?;
         disk_check_io::publish(shared, live, pools).await?;
         acted |= factor_io::act(shared, live, &decided.factor, observation, memory, places).await?;
         acted |= Box::pin(rpc_secret_io::act(shared, live, &decided.rpc_secret, places)).await?;
@@ -444,7 +491,9 @@ impl Decided {
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
         let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
         let federation = self.federation.as_ref().map(|(_, decision)| decision.wake_after);
-        let due = self.proof_due.into_iter().chain(self.disk.wake_after).chain(federation).min();
+        let gateways = self.gateways.as_ref().and_then(gateways_io::Decided::wake_after);
+        let due =
+            self.proof_due.into_iter().chain(self.disk.wake_after).chain(federation).chain(gateways).min();
         let within = |time: Duration| Next::Active(due.map_or(time, |due| due.min(time)));
         if acted || !self.is_evaluated {
             within(AFTER_ACTION)
@@ -463,6 +512,7 @@ impl Decided {
                 self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),
                 self.disk.wake_after,
                 federation,
+                gateways,
                 self.disruption.as_ref().and_then(|step| step.wake_after),
                 self.rollout.as_ref().and_then(|step| step.wake_after),
             ];
@@ -486,6 +536,11 @@ async fn act(
         return Ok(false);
     }
     let clients = clients(shared, &observation.kubernetes, memory);
+    let alone = if pools.actions.iter().any(Action::changes_roles) {
+        Some(shared.layout_change.lock().await)
+    } else {
+        None
+    };
     for (index, action) in pools.actions.iter().enumerate() {
         let outcome = shared.context.perform(action, &clients).await?;
         if let Outcome::NotExecuted(Refusal::Denied { target, message }) = &outcome {
@@ -495,6 +550,7 @@ async fn act(
         }
         pools.note(index, &outcome, &mut memory.pool);
     }
+    drop(alone);
     for launch in launches {
         let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
         let outcome = if may_launch(&shared.context.http, &endpoints, &observation.garage, launch).await {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Shared;
 use crate::federation::probe::{self, Probe, Remote};
 use crate::federation::{self, Attempts, Dial};
-use crate::garage::{AdminUrl, Client, Dialed, Endpoint, Secret};
+use crate::garage::{AdminUrl, Client, Dialed, Endpoint, Http, Secret};
 use crate::load;
 use crate::observe::{Ask, GarageView, KubernetesView, Limits, observe_garage};
 
@@ -147,13 +147,18 @@ pub(super) async fn observe(
 }
 
 /// Starts a round of dials. An address that drops packets takes seconds, so no reconcile waits for it.
-pub(super) fn dial(shared: &Shared, endpoints: &[Endpoint], dials: &[Dial], memory: &mut Memory) {
+pub(super) fn dial(
+    shared: &Shared,
+    http: &Http,
+    endpoints: &[Endpoint],
+    dials: &[Dial],
+    memory: &mut Memory,
+) {
     if memory.round.as_ref().is_some_and(|(task, at)| !task.is_finished() || at.elapsed() < DIAL_INTERVAL) {
         return;
     }
-    let with_client = |dial: &Dial| {
-        Some((shared.context.http.client(endpoints.iter().find(|it| it.address == dial.at)?), dial.clone()))
-    };
+    let with_client =
+        |dial: &Dial| Some((http.client(endpoints.iter().find(|it| it.address == dial.at)?), dial.clone()));
     let dials: Vec<(Client, Dial)> = dials.iter().filter_map(with_client).collect();
     if dials.is_empty() {
         memory.attempts = Arc::default();
@@ -163,7 +168,7 @@ pub(super) fn dial(shared: &Shared, endpoints: &[Endpoint], dials: &[Dial], memo
     let round = async move {
         let calls = dials.into_iter().map(|(client, Dial { id, address, .. })| async move {
             let answer = client.dial(id, &address).await;
-            tracing::debug!(node = id.short(), address, ?answer, "dialed a node of another site");
+            tracing::debug!(node = id.short(), address, ?answer, "dialed a node");
             ((id, address), answer)
         });
         let answers: Vec<_> =

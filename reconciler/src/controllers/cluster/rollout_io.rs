@@ -65,11 +65,16 @@ impl Copies {
 /// How long the API server may take to show one Pod.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// What became of the Pod that `status.memberRollout` names. Where the cache has it for longer than a deletion takes, the API server
+/// What became of the Pod that the record of a rollout names. Where the cache has it for longer than a deletion takes, the API server
 /// is asked.
-pub(super) async fn read_named_pod(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
-    let record = view.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
-    let Some((record, pod)) = record.and_then(|record| Some((record, conflicts::named_by_roll(view)?)))
+pub(super) async fn read_named_pod(
+    shared: &Shared,
+    view: &KubernetesView,
+    record: Option<&MemberRollout>,
+    now: Timestamp,
+) -> NamedPod {
+    let Some((record, pod)) = record
+        .and_then(|record| Some((record, conflicts::live_pod(view, &record.member.as_ref()?.pod_uid)?)))
     else {
         return NamedPod::Gone;
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_crds::conditions::ConditionStatus;
+use holdfast_crds::gateways::{Gateways, State};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::operation::{Activity, Kind};
 use holdfast_crds::rollout::MemberRollout;
@@ -37,6 +38,7 @@ pub(super) struct SiteMetrics {
     redundancy: Option<Redundancy>,
     maintenance: Option<NodeLocalService>,
     rollout: Option<MemberRollout>,
+    gateways: Option<Gateways>,
     /// The zone of the site that has the turn of the federation, and since when.
     turn: Option<(String, Time)>,
     /// Type to status and reason.
@@ -58,6 +60,9 @@ impl SiteMetrics {
         }
         if let Some(rollout) = parts.records.get("memberRollout") {
             self.rollout = rollout.clone().and_then(|value| serde_json::from_value(value).ok());
+        }
+        if let Some(gateways) = parts.records.get("gateways") {
+            self.gateways = gateways.clone().and_then(|value| serde_json::from_value(value).ok());
         }
         if let Some(federation) = parts.records.get("federation") {
             let federation: Option<Federation> =
@@ -125,6 +130,7 @@ impl Collector for Sites {
         per_member(&mut encoder, &sites)?;
         operations(&mut encoder, &sites)?;
         turns(&mut encoder, &sites)?;
+        gateways(&mut encoder, &sites)?;
 
         let mut metric = encoder.encode_descriptor(
             "storage_nodes",
@@ -326,6 +332,22 @@ fn turns(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetr
         // The encoder does not escape the value of a label.
         let zone = zone.replace(['"', '\\', '\n'], "_");
         metric.encode_family(&labels(site, [("holder", &zone)]))?.encode_gauge(&since.as_second())?;
+    }
+    Ok(())
+}
+
+fn gateways(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetrics>) -> std::fmt::Result {
+    let help = "Gateways by state; absent for a site without any";
+    let mut metric = encoder.encode_descriptor("gateways", help, None, MetricType::Gauge)?;
+    for (site, record) in sites
+        .iter()
+        .filter_map(|(site, it)| Some((site, it.gateways.as_ref().filter(|it| !it.nodes.is_empty())?)))
+    {
+        for state in State::ALL {
+            let count = i64::try_from(record.nodes.iter().filter(|it| it.state == *state).count())
+                .unwrap_or(i64::MAX);
+            metric.encode_family(&labels(site, [("state", &format!("{state:?}"))]))?.encode_gauge(&count)?;
+        }
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use holdfast_crds::conditions::{
     Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
-    OutOfServiceReason,
+    GatewayReason, OutOfServiceReason,
 };
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -153,6 +153,11 @@ pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
             format!("the federation cannot be observed: {why}"),
         );
     }
+    unknown(
+        ConditionType::GatewaysReady,
+        GatewayReason::StorageNotObserved.as_str(),
+        format!("the gateways cannot be observed: {why}"),
+    );
     let service = &status["nodeLocalService"];
     let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {
         (Some(pool), Some(node)) => format!("{pool}/{node}"),

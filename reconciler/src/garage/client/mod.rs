@@ -107,6 +107,17 @@ impl Client {
         self.address
     }
 
+    /// This process as the endpoint of a node, and the means to call it.
+    pub(crate) fn as_endpoint(&self, node: NodeId) -> (Http, super::Endpoint) {
+        let endpoint = super::Endpoint {
+            address: self.address,
+            node: Some(node),
+            admin: self.token.clone(),
+            metrics: None,
+        };
+        (self.http.with_urls(BTreeMap::from([(node, self.url.clone())])), endpoint)
+    }
+
     /// Admin API calls made through this client and its clones.
     pub fn calls(&self) -> u32 {
         self.calls.load(Ordering::Relaxed)

@@ -47,6 +47,13 @@ impl Client {
         Multi(wire::multi(&body, TableSizes::from_statistics)?).into_one(node)
     }
 
+    /// The rows of the tables that gateways have too, from the same call.
+    pub(crate) async fn full_table_rows(&self, node: NodeId) -> Result<Vec<u64>, Error> {
+        let path = format!("GetNodeStatistics?node={node}");
+        let body = self.call(Method::GET, &path, None::<&()>, self.http.deadlines.write).await?;
+        Multi(wire::multi(&body, crate::garage::database::full_table_rows)?).into_one(node)
+    }
+
     /// The process's failed calls to other nodes and its client requests since its start, from `/metrics`. `token` is sent only
     /// if given: most sites leave the page open, and the admin token is not meant for it.
     pub async fn metrics(&self, token: Option<&Secret>) -> Result<(FailedCalls, Requests), Error> {

@@ -6,6 +6,7 @@
 
 mod catch_up;
 pub mod faults;
+pub(crate) mod majority;
 mod placement;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::{Condition, ConditionType, FederationReason as Reason, NodeReadyReason};
+use holdfast_crds::conditions::{Condition, FederationReason as Reason, NodeReadyReason};
 use holdfast_crds::federation::SiteReport;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::previous::NODE_FINALIZER;
@@ -16,11 +16,10 @@ use serde_json::{Value, json};
 
 use super::report::Findings;
 use super::survey::Survey;
-use crate::act::{Action, Kind, Target};
+use crate::act::{Action, Kind};
 use crate::backend;
 use crate::observe::{Core, KubernetesView, Observation, Role, StagedChange, evaluate};
 use crate::site::{self, updates::adoption};
-use crate::status_merge::merge_conditions;
 
 pub(super) const DEFAULT_PORT: i32 = 3901;
 
@@ -32,7 +31,7 @@ pub(super) fn declared(view: &KubernetesView) -> impl Iterator<Item = &GarageNod
     })
 }
 
-pub(super) fn join(host: &str, port: i32) -> String {
+pub(crate) fn join(host: &str, port: i32) -> String {
     let host = host.trim().trim_matches(['[', ']']);
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
@@ -203,21 +202,8 @@ pub(super) fn follow(
             let why = "this node has no role yet, which only the Writer assigns; see FederationReady and NodeLocalPoolsReady";
             Condition::no(NodeReadyReason::NotInLayout, why.to_owned())
         };
-        let (stored, ready, generation) = (json!(node.status), ready.written(), node.metadata.generation);
-        let set = [(ConditionType::Ready.as_str(), &ready)];
-        let status = json!({
-            "nodeId": id, "inLayout": in_layout, "connected": connected, "observedGeneration": generation,
-            "phase": if ready.is_true() { "Ready" } else { "Pending" },
-            "conditions": merge_conditions(&stored["conditions"], &set, &[], generation, now.timestamp()),
-        });
-        if status.as_object().into_iter().flatten().any(|(field, value)| stored[field] != *value) {
-            let target = Target::namespaced(Kind::GarageNode, &node.namespace().unwrap_or_default(), &name);
-            actions.push(Action::MergeStatus {
-                target,
-                resource_version: node.resource_version().unwrap_or_default(),
-                status,
-            });
-        }
+        let fields = json!({ "nodeId": id, "inLayout": in_layout, "connected": connected });
+        actions.extend(site::report::node_status::of_other_node(node, fields, ready, now.timestamp()));
     }
     actions
 }

@@ -12,12 +12,8 @@ use crate::maintenance::ServiceStep;
 use crate::maintenance::refill::{NewProcess, swap};
 use crate::observe::{Observation, Role, evaluate};
 
-const fn changes_roles(action: &Action) -> bool {
-    matches!(action, Action::UpdateLayout { .. } | Action::ApplyLayout { .. } | Action::CreateLayout { .. })
-}
-
 const fn is_about_layout(action: &Action) -> bool {
-    changes_roles(action) || matches!(action, Action::SkipDeadNodes { .. })
+    action.changes_roles() || matches!(action, Action::SkipDeadNodes { .. })
 }
 
 /// Why this site may not change a role now.
@@ -71,14 +67,14 @@ pub(super) fn guard(
                 format!("{}. The layout is changed by the Writer{objection}", condition.message);
         }
     }
-    guarded.is_wanted = of_site.iter().chain(&maintenance.actions).any(changes_roles);
+    guarded.is_wanted = of_site.iter().chain(&maintenance.actions).any(Action::changes_roles);
     if survey.conflict().is_some() {
         maintenance.actions.retain(|action| !is_about_layout(action));
     }
     guarded.waits = obstacle(survey, observation, probes).filter(|_| guarded.is_wanted);
     if guarded.waits.is_some() {
-        of_site.retain(|action| !changes_roles(action));
-        maintenance.actions.retain(|action| !changes_roles(action));
+        of_site.retain(|action| !action.changes_roles());
+        maintenance.actions.retain(|action| !action.changes_roles());
     }
     guarded
 }

@@ -28,7 +28,7 @@ use holdfast_crds::replace_disk::{Record, Step};
 use holdfast_crds::status::Time;
 
 pub(crate) use self::connect::{Attempts, Dial};
-pub(crate) use self::external::are_dormant;
+pub(crate) use self::external::{are_dormant, join};
 use self::probe::Probe;
 use self::report::Findings;
 pub(crate) use self::reports::Write;

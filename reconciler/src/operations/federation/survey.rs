@@ -14,6 +14,7 @@ use super::probe::Probe;
 use super::reports::{self, Published};
 use super::turn;
 use crate::garage::ledger::Stored;
+use crate::garage::{Role, StagedChange};
 use crate::observe::{Core, KubernetesView, Observation, OtherSites, evaluate};
 use crate::proof::Timings;
 use crate::site::{self, recovery};
@@ -356,6 +357,27 @@ impl Survey {
             ))
         };
         self.unknown_proof().or_else(unmanaged).or_else(unverified).map_or(Ok(()), Err)
+    }
+
+    /// E8: adds to this site's report what the roles of its gateways need from the Writer.
+    pub(crate) fn ask_writer(&mut self, changes: &[StagedChange]) {
+        let describe = |it: &StagedChange| (it.id, it.role.clone().map(|role| (role.zone, role.tags)));
+        self.record.own.gateway_roles = changes.iter().map(describe).collect();
+    }
+
+    /// On the Writer: what the other sites ask for their gateways. A site can name no node of another.
+    pub(crate) fn gateway_requests(&self) -> Vec<StagedChange> {
+        let serves = self.record.own.role == Some(SiteRole::Writer) && self.unread.is_none();
+        let mut all = Vec::new();
+        for site in self.voters().into_iter().filter(|site| serves && !self.is_silent(site)) {
+            let is_own = |id: &NodeId| {
+                self.record.sites().all(|other| other.id == site.id || !other.nodes.contains(id))
+            };
+            all.extend(site.gateway_roles.iter().filter(|(id, _)| is_own(id)).cloned().map(|(id, role)| {
+                StagedChange { id, role: role.map(|(zone, tags)| Role { zone, capacity: None, tags }) }
+            }));
+        }
+        all
     }
 
     /// What the other decisions of this reconcile must know.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
+use holdfast_crds::operation::Kind as Operation;
 use holdfast_crds::requests::Acknowledgement;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -17,6 +18,7 @@ use crate::act::Kind;
 use crate::backend::{self, LiveObjects, LiveState, SiteState};
 use crate::caches::ended;
 use crate::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
+use crate::observe::Observation;
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
 use crate::site::members::last_run;
 use crate::site::members::member::Member;
@@ -93,6 +95,7 @@ pub(super) fn of_hold(
             Some(lacks) if is_down(garage, core, facts.identity) => format!("{why}; {lacks}"),
             _ => why,
         });
+        facts.health = facts.health.and_then(|()| gateways(input.observation, core));
         facts.layout = evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why));
         facts.free_space = free_space(core, &storage, facts.identity);
         if let Some(id) = facts.identity {
@@ -123,6 +126,15 @@ pub(super) fn of_hold(
     // Report the cause, which an administrator can fix, instead of the effect that its peers do not see it.
     facts.is_back = facts.is_back.map_err(|why| hindered.unwrap_or(why));
     facts
+}
+
+/// E11: a working member is not stopped for a disk replacement that a gateway would keep from finishing.
+fn gateways(observation: &Observation, core: &Core) -> Check {
+    let open = conflicts::activities(&observation.kubernetes.cluster, &observation.kubernetes);
+    if open.iter().any(|it| it.kind == Operation::ReplaceDisk) {
+        evaluate::gateways_are_up(core)?;
+    }
+    disruption::majority::without_a_member(observation)
 }
 
 /// N70: the budget that the hold has asked for exists, and is closed.

@@ -117,6 +117,7 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
     }
     fit::check_at(facts.factor, facts.min_zones, &leaving, &holders, &locations)
         .map_err(|why| (Reason::Refused, why))?;
+    evaluate::gateway_zones_fit(core, &change(id), facts.factor).map_err(|why| (Reason::Refused, why))?;
     for other in rest {
         if let Some(evaluate::Room::None(disk)) = core.nodes.get(&other).map(evaluate::room) {
             return Err((

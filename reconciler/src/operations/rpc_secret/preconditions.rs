@@ -91,6 +91,7 @@ pub(super) fn check(facts: &Facts<'_>, site: &SiteState<'_>) -> Result<String, U
 pub(super) fn check_site(facts: &Facts<'_>, site: &SiteState<'_>) -> Result<String, Unmet> {
     let (observation, waiting) = (facts.site.observation, |why: String| (Reason::Waiting, why));
     let view = &observation.kubernetes;
+    view.cluster.check_no_gateways().map_err(|why| (Reason::Refused, why))?;
     let current = rpc::read(site.site, &view.secrets).filter(|it| it.is_recorded(&view.cluster));
     let current = current.ok_or_else(|| {
         waiting("the RPC secret in use is not in its Secret; see NodeLocalPoolsReady".to_owned())

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 
 use crate::backend::{objects, restart};
 use crate::garage::Http;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
 use crate::observe::{Endpoint, KubernetesView};
 use crate::site::members::identity;
@@ -30,7 +31,7 @@ use crate::site_plan::secrets_to_read;
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
 
 /// What the caches hold of a site.
-fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
+pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
     KubernetesView {
@@ -298,14 +299,23 @@ pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
     Some(SocketAddr::new(run.address, port))
 }
 
-/// The Admin API of every running Pod whose token is known, each with its own token. After a token changes, Pods keep the old one
+/// The Admin API of every running member whose token is known, each with its own token. After a token changes, Pods keep the old one
 /// until they restart.
 ///
 /// The oldest process comes first, because one that has just started reports its peers as down for up to half a minute. If all
 /// have just started, no earlier proof is valid anyway. Those on Nodes that are not Ready come last, because each may cost a
 /// connection timeout.
 pub fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
-    let mut pods: Vec<&Pod> = view.pods.iter().map(|pod| &**pod).collect();
+    endpoints_of(view, memory, |pod| !is_of_gateway(&pod.metadata))
+}
+
+/// The same for the gateways. E9: no decision about the storage nodes rests on their view, which may be that of an old disk.
+pub(crate) fn gateway_endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
+    endpoints_of(view, memory, |pod| is_of_gateway(&pod.metadata))
+}
+
+fn endpoints_of(view: &KubernetesView, memory: &Memory, is_wanted: fn(&&Pod) -> bool) -> Vec<Endpoint> {
+    let mut pods: Vec<&Pod> = view.pods.iter().map(|pod| &**pod).filter(is_wanted).collect();
     pods.sort_by_key(|pod| (!is_on_ready_node(view, pod), started_at(pod)));
     let endpoint = |pod: &Pod| {
         Some(Endpoint {

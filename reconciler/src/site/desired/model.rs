@@ -59,10 +59,12 @@ pub struct Site {
     pub pools: Vec<Pool>,
     /// The members on claims, by the names of their GarageNodes.
     pub(crate) claims: Vec<OnClaims>,
-    /// What another operator would have to run, such as a gateway tier.
+    /// Always empty: the operator runs every tier.
     pub not_managed: Vec<&'static str>,
     /// The spec gives it a role in a federation, or names other sites.
     pub(crate) is_federated: bool,
+    /// The members learn an address for a gateway that outlasts its Pod.
+    pub(crate) has_gateway_address: bool,
     /// The settings of the spec that would destroy data and are not rendered, each with the next step.
     pub(crate) destructive: Vec<String>,
     /// `replication.factor`.
@@ -254,6 +256,18 @@ pub(crate) struct OnClaims {
     pub(crate) withheld_image: Option<String>,
     /// As [`Pool::newest`].
     pub(crate) newest: Option<Version>,
+    /// Set if this is a gateway, which is rendered like a member.
+    pub(crate) gateway: Option<GatewayPod>,
+}
+
+/// How the Pod of a gateway differs from that of a member.
+#[derive(Debug, Clone)]
+pub(crate) struct GatewayPod {
+    /// Its StatefulSet belongs to the GarageCluster, and runs all replicas.
+    pub(crate) is_edge: bool,
+    /// The `emptyDir` that has its metadata, in place of a claim.
+    pub(crate) empty_dir: Option<Value>,
+    pub(crate) readiness_probe: Value,
 }
 
 impl OnClaims {

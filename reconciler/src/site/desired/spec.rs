@@ -6,7 +6,9 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::extras;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{clean_path, tag};
-use holdfast_crds::spec::{LayoutPolicy, PodFields, SecretKeyRef, SiteRole, UpdateStrategyType};
+use holdfast_crds::spec::{
+    LayoutPolicy, PodDisruptionBudgetSpec, PodFields, SecretKeyRef, SiteRole, UpdateStrategyType,
+};
 use holdfast_crds::status::ServicePhase;
 use holdfast_crds::units::InvalidUnit;
 use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec, NodeLocalPool};
@@ -128,10 +130,6 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
     else {
         return Err(invalid(format!("spec.replication.factor is {factor}; it must be 1 to 7")));
     };
-    let mut not_managed = Vec::new();
-    if spec.gateway.is_some() {
-        not_managed.push("the gateway tier (spec.gateway)");
-    }
     let (ports, mut toml) = garage_config::read(spec, &id.name, &id.namespace).map_err(invalid)?;
     let logging = spec.logging.clone().unwrap_or_default();
     let image = asked_image(spec.image.as_ref(), spec.image_repository.as_ref(), settings);
@@ -147,7 +145,7 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         generation: cluster.cluster.metadata.generation.unwrap_or_default(),
         pools,
         claims: Vec::new(),
-        not_managed,
+        not_managed: Vec::new(),
         factor,
         zone: spec.zone.clone().filter(|zone| !zone.is_empty()).unwrap_or_else(|| "default".to_owned()),
         zone_from: spec.zone_from.as_ref().map(|from| from.node_label.clone()),
@@ -155,6 +153,7 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         ports,
         image,
         own_image: settings.own_image.clone(),
+        has_gateway_address: spec.gateway.iter().flat_map(|it| &it.rpc_public_addr).any(|it| !it.is_empty()),
         engine_chooser: None,
         layout_switch: None,
         is_closed: false,
@@ -181,8 +180,14 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
 
 /// `minAvailable` and `maxUnavailable` of `storage.podDisruptionBudget`; `None` if it is off.
 pub(crate) fn disruption_budget(spec: &GarageClusterSpec) -> Option<(Option<Value>, Option<Value>)> {
-    let budget =
-        spec.storage.as_ref()?.pod_disruption_budget.as_ref().filter(|it| it.enabled.unwrap_or(true))?;
+    budget_limits(spec.storage.as_ref()?.pod_disruption_budget.as_ref())
+}
+
+/// The same for the budget of either tier.
+pub(crate) fn budget_limits(
+    budget: Option<&PodDisruptionBudgetSpec>,
+) -> Option<(Option<Value>, Option<Value>)> {
+    let budget = budget.filter(|it| it.enabled.unwrap_or(true))?;
     Some((json(budget.min_available.as_ref()), json(budget.max_unavailable.as_ref())))
 }
 
@@ -368,7 +373,8 @@ fn secret_sources(spec: &GarageClusterSpec) -> SecretSources {
         }
     }
     SecretSources {
-        rpc: key(spec.network.as_ref().and_then(|network| network.rpc_secret_ref.as_ref()), "rpc-secret"),
+        rpc: key(spec.network.as_ref().and_then(|network| network.rpc_secret_ref.as_ref()), "rpc-secret")
+            .or_else(|| key(spec.connect_to.as_ref()?.rpc_secret_ref.as_ref(), "rpc-secret")),
         admin_token: key(admin.and_then(|admin| admin.admin_token_secret_ref.as_ref()), "admin-token"),
         metrics_token: key(admin.and_then(|admin| admin.metrics_token_secret_ref.as_ref()), "metrics-token"),
         consul: consul_keys,

@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::identity;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{KubernetesView, Role};
 use crate::site::problem::Problem;
 use crate::site::{Input, Memory, pods};
@@ -100,7 +101,7 @@ pub(crate) fn before_first_layout<'v>(input: &Input<'v>) -> Option<FoundBlocks<'
 pub(crate) fn on_every_member(input: &Input<'_>) -> Option<String> {
     let view = &input.observation.kubernetes;
     let found = FoundBlocks::read(view).filter(|_| input.observation.garage.core.is_err())?;
-    let is_all = found.pods.len() == view.pods.len()
+    let is_all = found.pods.len() == view.pods.iter().filter(|pod| !is_of_gateway(&pod.metadata)).count()
         && found.pods.iter().all(|(pod, _)| contradicts_record(pod, input.memory, view));
     is_all.then(|| {
         format!(

@@ -39,7 +39,7 @@ pub(crate) fn read_both_kinds(kubernetes: &KubernetesView) -> Option<BTreeMap<Me
     read_some(kubernetes, GarageNode::member)
 }
 
-fn read_some(
+pub(crate) fn read_some(
     kubernetes: &KubernetesView,
     name: fn(&GarageNode) -> Option<MemberName>,
 ) -> Option<BTreeMap<MemberName, Record>> {

@@ -74,7 +74,7 @@ pub(crate) enum NotRunning {
 }
 
 /// Reports a Node that cannot pull the operator's image, which every new Pod of a pool runs first (N23).
-fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
+pub(crate) fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
     let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
     let mut ours =
         inits.iter().filter(|init| [CHECK_DISKS, POSTPONE_LIFECYCLE].contains(&init.name.as_str()));
@@ -99,7 +99,7 @@ fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> Option<Probl
 }
 
 /// A container that the kubelet cannot create, for lack of its image or of something that its environment names.
-fn not_created(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
+pub(crate) fn not_created(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
     let status = pod.status.as_ref()?;
     let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     let name = pod.name_any();

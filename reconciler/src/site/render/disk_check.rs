@@ -42,6 +42,7 @@ fn uid_flag(cluster: &ClusterId) -> String {
 /// Whether Garage finds other nodes without its saved peers, or has peers that the operator cannot connect.
 fn has_fixed_peers(site: &Site) -> bool {
     site.is_federated
+        || site.has_gateway_address
         || !site.toml.bootstrap_peers.is_empty()
         || site.toml.kubernetes_discovery.is_some()
         || site.toml.consul_discovery.is_some()
@@ -50,7 +51,7 @@ fn has_fixed_peers(site: &Site) -> bool {
 }
 
 /// Inserts it among the init containers of a Pod spec. It gets the image, the user and the resources of `container`.
-pub(super) fn add(spec: &mut Value, site: &Site, position: usize, mut container: Value) {
+pub(super) fn add(spec: &mut Value, site: &Site, is_gateway: bool, position: usize, mut container: Value) {
     let of_garage = spec["containers"][0]["volumeMounts"].as_array().into_iter().flatten();
     let data = of_garage.filter(|mount| mount["name"].as_str().is_some_and(is_data_volume));
     let mut args = vec![
@@ -60,6 +61,7 @@ pub(super) fn add(spec: &mut Value, site: &Site, position: usize, mut container:
         json!(format!("--list-dir={LIST_MOUNT}")),
     ];
     args.extend(has_fixed_peers(site).then(|| json!("--fixed-peers")));
+    args.extend(is_gateway.then(|| json!("--gateway")));
     args.extend([json!("--"), json!(METADATA_MOUNT)]);
     let mut mounts = vec![
         json!({ "name": "metadata", "mountPath": METADATA_MOUNT }),

@@ -76,3 +76,16 @@ pub fn owner(id: &ClusterId) -> Value {
         "blockOwnerDeletion": true,
     }])
 }
+
+/// What selects the Pods of the site's gateways.
+pub(crate) fn gateway_selector(id: &ClusterId) -> Value {
+    json!({ label::APP_NAME: label::APP_NAME_GARAGE, label::APP_INSTANCE: id.name, label::TIER: label::TIER_GATEWAY })
+}
+
+/// The labels of the objects that all gateways share.
+pub(crate) fn gateways(id: &ClusterId) -> Map<String, Value> {
+    let mut labels = cluster(id);
+    labels
+        .extend([label::APP_COMPONENT, label::TIER].map(|key| (key.to_owned(), label::TIER_GATEWAY.into())));
+    labels
+}

@@ -1,6 +1,8 @@
 //! The Pod of a member. A backend supplies its disks and its placement.
 
 use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::names::DiskLayout;
+use holdfast_crds::names::label;
 use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
@@ -75,6 +77,8 @@ pub(crate) struct Parts<'a> {
     pub(crate) placement: Map<String, Value>,
     /// The operator's labels.
     pub(crate) labels: Map<String, Value>,
+    /// Only a gateway has one.
+    pub(crate) readiness_probe: Option<&'a Value>,
 }
 
 /// Renders the Pod template.
@@ -88,7 +92,14 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     // These come after the hash, so that no Pod becomes outdated when one is added or removed.
     if let Some(image) = &site.own_image {
         // A refusal can last for days, so the lifecycle worker is postponed afterwards.
-        disk_check::add(&mut spec, site, user.init_containers.len(), postpone_lifecycle(site, user, image));
+        let is_gateway = parts.labels.get(label::TIER).is_some_and(|it| it == label::TIER_GATEWAY);
+        disk_check::add(
+            &mut spec,
+            site,
+            is_gateway,
+            user.init_containers.len(),
+            postpone_lifecycle(site, user, image),
+        );
     }
     if let Some(chooser) = &site.engine_chooser {
         engine::add(&mut spec, chooser, postpone_lifecycle(site, user, &chooser.image));
@@ -153,6 +164,7 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut container, "envFrom", template.env_from.clone());
     put(&mut container, "resources", template.resources.clone());
     put(&mut container, "securityContext", template.container_security_context.clone());
+    put(&mut container, "readinessProbe", parts.readiness_probe.cloned());
     container.insert("volumeMounts".into(), volumes.mounts.clone().into());
 
     let mut spec = parts.placement.clone();
@@ -324,6 +336,18 @@ impl Volumes {
         }
         self.volumes.push(volume.into());
         self.mount(name, mount, read_only);
+    }
+
+    /// Adds the data directory of a gateway. It is empty at each start, so Garage finds its marker file in a volume of its own. Garage
+    /// remembers the content of that file, which must therefore stay empty.
+    pub(crate) fn add_empty_data(&mut self) {
+        const FILE: &str = "garage-marker";
+        self.add("data", DiskLayout::DATA_PATH, false, json!({ "emptyDir": {} }));
+        let field = format!("metadata.annotations['{}']", annotation::workload::GATEWAY_DATA_MARKER);
+        let items = json!([{ "path": FILE, "fieldRef": { "apiVersion": "v1", "fieldPath": field } }]);
+        let (name, path) = ("gateway-data-marker", format!("{}/{FILE}", DiskLayout::DATA_PATH));
+        self.volumes.push(json!({ "name": name, "downwardAPI": { "items": items } }));
+        self.mounts.push(json!({ "name": name, "mountPath": path, "subPath": FILE, "readOnly": true }));
     }
 
     /// Mounts a volume that the workload adds to the Pod.

@@ -107,7 +107,7 @@ fn share(field: &str, value: &Value, members: usize) -> Result<usize, String> {
     let number = value.as_u64().and_then(|number| usize::try_from(number).ok());
     number.or_else(|| Some(percent()?.checked_mul(members)?.div_ceil(100))).ok_or_else(|| {
         format!(
-            "spec.storage.podDisruptionBudget.{field} is {value}; it must be a whole number or a \
+            "podDisruptionBudget.{field} is {value}; it must be a whole number or a \
              percentage such as \"50%\""
         )
     })

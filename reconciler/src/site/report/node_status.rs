@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::{Condition, ConditionType, NodeReadyReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation;
+use holdfast_crds::node::GarageNode;
 use holdfast_crds::node::Refill;
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
 use super::snapshot_status;
@@ -51,6 +53,30 @@ pub(crate) fn plan(
             });
         }
     }
+}
+
+/// The write, if one is due, for a GarageNode that is no member: a gateway, or an external node.
+pub(crate) fn of_other_node(
+    node: &GarageNode,
+    mut status: Value,
+    ready: Condition<NodeReadyReason>,
+    now: Timestamp,
+) -> Option<Action> {
+    let (stored, ready, generation) = (json!(node.status), ready.written(), node.metadata.generation);
+    status["observedGeneration"] = json!(generation);
+    status["phase"] = if ready.is_true() { "Ready" } else { "Pending" }.into();
+    status["conditions"] = merge_conditions(
+        &stored["conditions"],
+        &[(ConditionType::Ready.as_str(), &ready)],
+        &[],
+        generation,
+        now,
+    );
+    status.as_object()?.iter().any(|(field, value)| stored[field] != *value).then(|| Action::MergeStatus {
+        target: Target::namespaced(Kind::GarageNode, &node.namespace().unwrap_or_default(), &node.name_any()),
+        resource_version: node.resource_version().unwrap_or_default(),
+        status,
+    })
 }
 
 fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp) -> Map<String, Value> {

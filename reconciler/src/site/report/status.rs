@@ -69,16 +69,7 @@ pub(crate) fn fill(
     fields.insert("storageReplicas".into(), count.into());
     fields.insert("storageReadyReplicas".into(), ready.into());
     fields.insert("observedGeneration".into(), site.generation.into());
-    let host =
-        |service: &str| format!("{service}.{}.svc.{}", site.id.namespace, input.settings.cluster_domain);
-    fields.insert(
-        "endpoints".into(),
-        json!({
-            "s3": format!("{}:{}", host(&site.id.name), site.ports.s3),
-            "admin": format!("{}:{}", host(&site.id.name), site.ports.admin),
-            "rpc": format!("{}:{}", host(&site.id.headless_service()), site.ports.rpc),
-        }),
-    );
+    fields.insert("endpoints".into(), endpoints(site, &input.settings.cluster_domain));
     if let Some(core) = core {
         let health = &core.health;
         fields.insert("layoutVersion".into(), core.layout.version.0.into());
@@ -128,6 +119,16 @@ pub(crate) fn fill(
     };
     part.conditions.push((ConditionType::Ready, is_ready.written()));
     part
+}
+
+/// `status.endpoints`.
+pub(crate) fn endpoints(site: &Site, domain: &str) -> Value {
+    let at = |service: &str, port: u16| format!("{service}.{}.svc.{domain}:{port}", site.id.namespace);
+    json!({
+        "s3": at(&site.id.name, site.ports.s3),
+        "admin": at(&site.id.name, site.ports.admin),
+        "rpc": at(&site.id.headless_service(), site.ports.rpc),
+    })
 }
 
 /// Queue and block errors over the storage nodes, only when every one of them answered; else they are

@@ -57,15 +57,12 @@ mod tests {
             UnsupportedReason::FieldsIgnored
         );
 
-        let spec = json!({"clusterRef": {"name": "a"}, "zone": "a", "gateway": true});
+        let spec =
+            json!({"clusterRef": {"name": "a"}, "zone": "a", "storage": {"data": {"type": "EmptyDir"}}});
         let node = GarageNode::new("edge", serde_json::from_value(spec).unwrap());
         let both = condition(&ignored, false, [&node].into_iter()).unwrap();
         assert_eq!(both.reason, UnsupportedReason::FeatureNotRun);
-        assert!(
-            both.message.starts_with("GarageNode edge: spec.gateway is not supported"),
-            "{}",
-            both.message
-        );
+        assert!(both.message.starts_with("GarageNode edge: spec.storage.data.type"), "{}", both.message);
         assert!(both.message.contains("spec.layoutManagement.minNodesHealthy"), "{}", both.message);
     }
 }

@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::act::{Action, PatchBuilder};
+use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
 use crate::site::members::identity;
 use crate::site::members::member::{Member, Roster};
@@ -68,9 +69,11 @@ fn has_member_without_role(kubernetes: &KubernetesView) -> bool {
         || members.filter_map(|pod| pods::member_of(pod)).any(|member| !with_role.contains(&member))
 }
 
-/// Whether clients are sent to the Pod.
+/// Whether the clients of the members' Service are sent to the Pod.
 pub fn is_sent_to(pod: &Pod) -> bool {
-    pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(label::API_SERVING)
+    pod.metadata.deletion_timestamp.is_none()
+        && pod.labels().contains_key(label::API_SERVING)
+        && !is_of_gateway(&pod.metadata)
 }
 
 /// Whether clients are sent to a member and can be sent to another one.
@@ -88,7 +91,9 @@ pub fn can_leave(kubernetes: &KubernetesView, member: &MemberName) -> bool {
 pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -> bool {
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let with_role: BTreeSet<NodeId> = nodes
-        .filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout))
+        .filter(|node| {
+            !node.is_local_gateway() && node.status.as_ref().is_some_and(|status| status.in_layout)
+        })
         .filter_map(|node| node.node_id())
         .collect();
     kubernetes.pods.iter().filter_map(|pod| identity::incarnation(pod)).any(|run| {

@@ -53,7 +53,7 @@ pub(crate) const fn failed(message: String) -> MonitorPlan {
 /// The ServiceMonitor that the spec asks for, if any. The error says why the spec cannot be read.
 pub(crate) fn wanted(cluster: &GarageCluster, id: &ClusterId) -> Result<Option<Object>, String> {
     let spec = &cluster.spec;
-    let has_service = spec.storage.is_some() && spec.connect_to.is_none();
+    let has_service = spec.storage.is_some() && spec.connect_to.is_none() || cluster.runs_edge_gateways();
     let Some(written) = spec.monitoring.as_ref().filter(|_| has_service) else { return Ok(None) };
     match &written["enabled"] {
         Value::Bool(true) => {}

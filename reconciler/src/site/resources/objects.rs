@@ -13,6 +13,7 @@ use super::secrets::{Ready, shared_config};
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::container_port;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::desired::compare::{covers, has_texts, merge, same_map};
 use crate::site::desired::model::Site;
 use crate::site::problem::Problem;
@@ -26,17 +27,27 @@ pub(crate) fn plan_shared(
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
 ) -> BTreeSet<String> {
-    for mut wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
-        follow_running_ports(&mut wanted, kubernetes);
-        let found = kubernetes
-            .services
-            .get(&wanted.target().name)
-            .and_then(|found| serde_json::to_value(found.as_ref()).ok());
-        actions.extend(reconcile(&site.id, wanted, found, problems));
+    for wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
+        actions.extend(service(&site.id, wanted, kubernetes, problems));
     }
     let shared = shared_config(site, ready);
     create_config(&shared, kubernetes, actions);
     BTreeSet::from([shared.target().name])
+}
+
+/// Creates or updates a Service.
+pub(crate) fn service(
+    cluster: &ClusterId,
+    mut wanted: Object,
+    kubernetes: &KubernetesView,
+    problems: &mut Vec<Problem>,
+) -> Option<Action> {
+    follow_running_ports(&mut wanted, kubernetes);
+    let found = kubernetes
+        .services
+        .get(&wanted.target().name)
+        .and_then(|found| serde_json::to_value(found.as_ref()).ok());
+    reconcile(cluster, wanted, found, problems)
 }
 
 /// A Service changes at once, but a Pod keeps its ports until it is replaced. While they differ, the Service targets the port
@@ -132,9 +143,10 @@ pub(crate) fn reconcile(
     Some(Action::Update(stripped(wanted.kind, found)))
 }
 
-/// Deletes old revisions once no Pod mounts them and the rollout is complete.
+/// Deletes the old revisions of the members or of the gateways, once no Pod mounts them and the rollout is complete.
 pub(crate) fn drop_old_configs(
     site: &Site,
+    of_gateways: bool,
     current: &BTreeSet<String>,
     kubernetes: &KubernetesView,
     actions: &mut Vec<Action>,
@@ -143,12 +155,14 @@ pub(crate) fn drop_old_configs(
         .pods
         .iter()
         .filter_map(|pod| pod.spec.as_ref())
+        .chain(kubernetes.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
         .flat_map(|spec| spec.volumes.iter().flatten())
         .filter_map(|volume| volume.config_map.as_ref().map(|map| map.name.as_str()))
         .collect();
     for (name, map) in kubernetes.config_maps.iter() {
         let old = map.annotations().contains_key(annotation::workload::CONFIG_BASE_NAME)
             && !current.contains(name)
+            && (is_of_gateway(&map.metadata) || kubernetes.cluster.spec.has_remote_storage()) == of_gateways
             && !mounted.contains(name.as_str())
             && map
                 .owner_references()

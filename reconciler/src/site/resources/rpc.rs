@@ -40,7 +40,7 @@ impl Rpc<'_> {
     }
 }
 
-pub(super) fn name(site: &Site) -> String {
+pub(crate) fn name(site: &Site) -> String {
     if site.secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() }
 }
 
@@ -56,11 +56,10 @@ pub(crate) fn read<'a>(site: &Site, secrets: &'a Secrets) -> Option<Rpc<'a>> {
 }
 
 /// The value of `spec.network.rpcSecretRef`.
-pub(super) fn of_source(secrets: &Secrets, source: &SecretKey) -> Result<[u8; 32], String> {
+pub(crate) fn of_source(secrets: &Secrets, source: &SecretKey) -> Result<[u8; 32], String> {
     let SecretKey { name, key } = source;
-    let bytes = value(secrets, source).ok_or_else(|| {
-        format!("Secret {name} has no key {key}, which spec.network.rpcSecretRef names; create it")
-    })?;
+    let bytes = value(secrets, source)
+        .ok_or_else(|| format!("Secret {name} has no key {key}, which rpcSecretRef names; create it"))?;
     parse(bytes).ok_or_else(|| {
         format!("key {key} of Secret {name} is not an RPC secret: it must be 64 hexadecimal characters")
     })

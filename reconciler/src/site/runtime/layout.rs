@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::names::tag;
 
@@ -20,7 +21,7 @@ use crate::site::{Input, recovery};
 /// Whether a role is what it should be. Tags are a multiset; an `rpc-address:` that we would not write is
 /// tolerated, a role that lacks only the uid tag is left as it is, and old roles may carry the bare
 /// cluster name first.
-fn is_as_desired(site: &Site, role: &Role, wanted: &Role) -> bool {
+pub(crate) fn is_as_desired(cluster: &ClusterId, role: &Role, wanted: &Role) -> bool {
     let strip = |role: &Role, keep_address: bool| {
         let mut tags: Vec<String> = role
             .tags
@@ -28,7 +29,7 @@ fn is_as_desired(site: &Site, role: &Role, wanted: &Role) -> bool {
             .filter(|t| {
                 (keep_address || !t.starts_with(tag::RPC_ADDRESS)) && !t.starts_with(tag::CLUSTER_UID)
             })
-            .map(|t| if *t == site.id.name { site.id.cluster_tag() } else { t.clone() })
+            .map(|t| if *t == cluster.name { cluster.cluster_tag() } else { t.clone() })
             .collect();
         tags.sort();
         tags
@@ -101,7 +102,7 @@ pub(crate) fn plan(
     let mut due: Vec<&StagedChange> = wanted()
         .filter(|change| {
             let role = core.layout.roles.get(&change.id);
-            !matches!((role, &change.role), (Some(role), Some(wanted)) if is_as_desired(site, role, wanted))
+            !matches!((role, &change.role), (Some(role), Some(wanted)) if is_as_desired(&site.id, role, wanted))
         })
         .collect();
     let is_ours = |have: &StagedChange| {
@@ -262,6 +263,9 @@ pub(crate) fn plan(
     if staged.is_empty() {
         return;
     }
+    if let Err(why) = evaluate::gateway_zones_fit(core, &staged, site.factor) {
+        return problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, why));
+    }
     if !missing.is_empty() {
         actions.push(Action::UpdateLayout {
             at,
@@ -292,7 +296,7 @@ fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
     )
 }
 
-fn describe(change: &StagedChange) -> String {
+pub(crate) fn describe(change: &StagedChange) -> String {
     match &change.role {
         Some(_) => format!("a role for {}", change.id.short()),
         None => format!("the removal of {}", change.id.short()),

@@ -416,13 +416,13 @@ fn a_node_that_is_no_longer_selected_is_left_alone() {
 }
 
 #[test]
-fn a_gateway_tier_is_named_and_the_pools_go_on() {
+fn a_gateway_tier_does_not_concern_the_pools() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.edit(Kind::GarageCluster, "site-a", |c| {
         c["spec"]["gateway"] = json!({"replicas": 2});
     });
     world.settle();
-    shows(&world, PoolsReason::NotManaged, &["spec.gateway"]);
+    shows(&world, PoolsReason::Converged, &[]);
     assert_eq!(world.versions.len(), 1);
 }
 

@@ -116,7 +116,10 @@ pub(crate) fn on_deletion(
     claims: &BTreeMap<String, Arc<PersistentVolumeClaim>>,
 ) -> Vec<Action> {
     let is_handle = cluster.spec.connect_to.is_some() && cluster.spec.storage.is_none();
-    if !(is_adopted(cluster) || is_handle) || cluster.spec.gateway.is_some() {
+    if !(is_adopted(cluster) || is_handle)
+        || cluster.spec.gateway.is_some()
+            && cluster.gateways().is_none_or(|it| it.dormant_generation.is_some())
+    {
         return Vec::new();
     }
     let nodes = nodes.values().filter_map(|it| release(Kind::GarageNode, &**it, NODE_FINALIZER));
@@ -140,7 +143,7 @@ pub(crate) fn release(kind: Kind, object: &impl Resource, finalizer: &str) -> Op
 }
 
 /// garage-operator refuses a claim whose UID is not the recorded one, so the record follows a replaced claim.
-fn record_claims(record: &Record, view: &KubernetesView) -> Option<Action> {
+pub(crate) fn record_claims(record: &Record, view: &KubernetesView) -> Option<Action> {
     let stored = record.value["status"]["managedPVCs"].as_array()?;
     let mut next = stored.clone();
     for entry in &mut next {

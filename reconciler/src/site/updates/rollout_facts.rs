@@ -1,6 +1,7 @@
 //! What a rollout needs to know about the members.
 
 use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
 use holdfast_crds::names::h16;
 use holdfast_crds::requests::RestartRequest;
@@ -58,18 +59,20 @@ pub(crate) fn read(
         written_nodes: written_nodes(site),
         // `site_plan::step` reads them, also for a site that is not operated.
         tokens: None,
-        restart: restart(members, observation),
+        restart: restart(members.all.values().filter_map(|it| Some((&it.name, it.pod?))), observation),
     }
 }
 
 /// The annotation `restart-at`, and the age of each member's Pod.
-fn restart(members: &Roster<'_>, observation: &Observation) -> Restart {
+pub(crate) fn restart<'a>(
+    pods: impl Iterator<Item = (&'a MemberName, &'a Pod)>,
+    observation: &Observation,
+) -> Restart {
     let Some(value) = observation.kubernetes.cluster.annotation(RESTART_AT) else {
         return Restart::default();
     };
-    let created = members.all.values().filter_map(|member| {
-        let created = member.pod?.metadata.creation_timestamp.as_ref()?;
-        Some((member.name.clone(), Time::new(created.0)))
+    let created = pods.filter_map(|(name, pod)| {
+        Some((name.clone(), Time::new(pod.metadata.creation_timestamp.as_ref()?.0)))
     });
     Restart { request: RestartRequest::parse(value).transpose(), created: created.collect() }
 }

@@ -147,6 +147,7 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
     let client = kube::Client::try_from(config).unwrap();
     let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
     Arc::new(Shared {
+        layout_change: tokio::sync::Mutex::default(),
         context: Context::new(client, Leadership::always(), metrics.actions()).unwrap(),
         stores: Stores {
             garage_nodes: Index::default(),

@@ -81,7 +81,7 @@ pub(super) fn check(
         ));
     }
     counts(facts, core, old)?;
-    gateways(core)?;
+    evaluate::gateways_are_up(core).map_err(|why| (Reason::WaitingForQuorum, why))?;
     quorum(facts, core, old)?;
     // Only the replacement settles a version that the dead identity holds up.
     if let Some(why) = unsettled(core).filter(|_| !evaluate::is_held_up_by(core, old)) {
@@ -271,22 +271,6 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
         ));
     }
     Ok(())
-}
-
-/// Garage keeps the previous version until every node of the new one has synced, including gateways, even after a skip. With one
-/// of them down, the new version would never settle.
-fn gateways(core: &Core) -> Result<(), Waits> {
-    let mut gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage());
-    gateways.find(|(id, _)| !evaluate::is_up(core, **id)).map_or(Ok(()), |(id, _)| {
-        Err((
-            Reason::WaitingForQuorum,
-            format!(
-                "gateway {} is down, and the layout cannot settle without it: start it again. If it is \
-                 permanently gone, see 'A gateway is down' in the manual",
-                id.short()
-            ),
-        ))
-    })
 }
 
 /// Every living storage node sees every other, and every partition has its quorum in each of their views.

@@ -1,0 +1,89 @@
+//! E5: Garage writes keys and buckets to a majority of all roles, and gateways count.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::gateways::State;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::rollout::RenewedMember;
+use holdfast_crds::spec::ConsistencyMode;
+
+use super::Machine;
+use crate::observe::{Core, Layout, Observation, Role, evaluate};
+use crate::site::members::identity;
+
+/// A gateway that has not answered a storage node for this many seconds has missed a ping, and half of the time to the next.
+pub(crate) const GATEWAY_SILENCE: u64 = 30;
+
+/// Whether keys and buckets can be written while so many nodes with a role are down.
+pub(crate) fn remains(layout: &Layout, down: usize) -> bool {
+    2 * down < layout.roles.len()
+}
+
+/// The observation of a site whose gateways count.
+fn with_gateways(observation: &Observation) -> Option<&Core> {
+    let counts = observation.kubernetes.cluster.spec.consistency_mode() != ConsistencyMode::Dangerous;
+    observation
+        .garage
+        .core
+        .as_ref()
+        .ok()
+        .filter(|core| counts && !core.layout.roles.values().all(Role::is_storage))
+}
+
+/// The gateways that are down, or that the operator is about to restart. Garage shows a deleted Pod as up for a minute.
+fn absent(observation: &Observation, core: &Core) -> BTreeSet<NodeId> {
+    let view = &observation.kubernetes;
+    let record = view.cluster.gateways().cloned().unwrap_or_default();
+    let restarted = record.rollout.as_ref().and_then(|it| it.member.as_ref()).map(RenewedMember::member);
+    let runs = |name: &String| {
+        view.pods
+            .iter()
+            .any(|pod| pod.metadata.name.as_ref() == Some(name) && identity::incarnation(pod).is_some())
+    };
+    let going = record
+        .nodes
+        .iter()
+        .filter(|it| it.state == State::Leaving || Some(&it.name) == restarted.as_ref() || !runs(&it.pod));
+    let down = record.roles.iter().filter(|it| it.down_since.is_some()).map(|it| it.node_id);
+    let own: BTreeSet<NodeId> = going.filter_map(|it| it.node_id).chain(down).collect();
+    let gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage()).map(|(id, _)| *id);
+    gateways
+        .filter(|id| own.contains(id) || !evaluate::is_heard(&observation.garage, core, *id, GATEWAY_SILENCE))
+        .collect()
+}
+
+/// Whether one storage node may go down, as far as the gateways are concerned.
+pub(crate) fn without_a_member(observation: &Observation) -> Result<(), String> {
+    let Some(core) = with_gateways(observation) else { return Ok(()) };
+    let absent = absent(observation, core);
+    absent.first().filter(|_| !remains(&core.layout, absent.len() + 1)).map_or(Ok(()), |id| {
+        Err(format!(
+            "gateway {} is down or about to restart, so without one more of the {} nodes, no majority would remain to change keys and \
+             buckets; see 'A gateway is down' in the manual",
+            id.short(),
+            core.layout.roles.len()
+        ))
+    })
+}
+
+/// The same for a whole Node, on which gateways may run beside a member.
+pub(crate) fn without_a_machine(
+    observation: &Observation,
+    machines: &BTreeMap<NodeId, Machine>,
+) -> Result<(), String> {
+    let Some(core) = with_gateways(observation) else { return Ok(()) };
+    let absent = absent(observation, core);
+    let mut down: BTreeMap<&str, usize> = BTreeMap::new();
+    for machine in
+        core.layout.roles.keys().filter(|id| !absent.contains(id)).filter_map(|id| machines.get(id))
+    {
+        *down.entry(&machine.name).or_insert(absent.len()) += 1;
+    }
+    down.into_iter().find(|(_, down)| !remains(&core.layout, *down)).map_or(Ok(()), |(node, down)| {
+        Err(format!(
+            "without Node {node}, {down} of the {} storage nodes and gateways would be down, and no majority would remain to change keys \
+             and buckets. Move a gateway to a Node without a member, or run one more on another Node",
+            core.layout.roles.len()
+        ))
+    })
+}

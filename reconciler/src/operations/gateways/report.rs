@@ -1,0 +1,92 @@
+//! `GatewaysReady`, and the status of each gateway's GarageNode and of an edge GarageCluster.
+
+use holdfast_crds::conditions::{Condition, GatewayReason as Reason, NodeReadyReason, cut_message};
+use holdfast_crds::gateways::State;
+use holdfast_crds::names::label;
+use kube::ResourceExt as _;
+use serde_json::{Map, Value, json};
+
+use super::NAMED;
+use super::facts::{Facts, Finding};
+use super::roster::Gateway;
+use crate::act::Action;
+use crate::site::report::{node_status, status};
+
+pub(super) fn serving(gateways: &[Gateway<'_>]) -> usize {
+    gateways.iter().filter(|it| it.state == State::Serving).count()
+}
+
+pub(super) fn condition(
+    gateways: &[Gateway<'_>],
+    mut findings: Vec<Finding>,
+    remarks: &[String],
+) -> Condition<Reason> {
+    findings.sort();
+    findings.dedup();
+    let reason = findings.first().map_or(Reason::Serving, |(reason, _)| *reason);
+    let count = format!("gateways that get clients: {} of {}", serving(gateways), gateways.len());
+    let parts =
+        findings.iter().take(NAMED).map(|(_, it)| it).chain([&count]).chain(remarks.iter().take(NAMED));
+    let message = cut_message(parts.map(String::as_str).collect::<Vec<_>>().join("; "));
+    match reason {
+        Reason::Serving => Condition::yes(reason, message),
+        Reason::StorageNotObserved => Condition::unknown(reason, message),
+        _ => Condition::no(reason, message),
+    }
+}
+
+pub(super) fn of_node(facts: &Facts<'_>, gateway: &Gateway<'_>) -> Option<Action> {
+    let (node, storage) = (gateway.node.filter(|it| !it.is_suspended())?, facts.storage.ok()?);
+    // The status of a member that was turned into a gateway is the record of its identity.
+    let role = gateway.id.and_then(|id| storage.role(id));
+    if role.is_some_and(crate::garage::Role::is_storage) {
+        return None;
+    }
+    let not_ready = |reason| {
+        Condition::no(
+            reason,
+            format!(
+                "the gateway is in the state {:?}; see GatewaysReady of its GarageCluster",
+                gateway.state
+            ),
+        )
+    };
+    let ready = match gateway.state {
+        State::Serving => Condition::yes(NodeReadyReason::NodeReady, "the gateway gets clients".to_owned()),
+        _ if role.is_none() => not_ready(NodeReadyReason::NotInLayout),
+        _ => not_ready(NodeReadyReason::NodeDisconnected),
+    };
+    let mut fields = json!({ "nodeId": gateway.id, "inLayout": role.is_some(), "connected": gateway.is_reached(), "zone": role.map(|it| &it.zone) });
+    if let Some(pod) = gateway.pod.filter(|_| gateway.process.is_some()) {
+        fields["observedPodUid"] = json!(pod.uid());
+    }
+    node_status::of_other_node(node, fields, ready, facts.now.timestamp())
+}
+
+/// The fields that the members fill in on a site with storage.
+pub(super) fn of_edge(facts: &Facts<'_>, gateways: &[Gateway<'_>], reason: Reason) -> Map<String, Value> {
+    let phase = match reason {
+        Reason::Serving => "Running",
+        _ if serving(gateways) > 0 => "Degraded",
+        Reason::Progressing | Reason::WaitingForLayout | Reason::StorageNotObserved => "Pending",
+        _ => "Failed",
+    };
+    let selector =
+        format!("{}={},{}={}", label::CLUSTER, facts.cluster.name, label::TIER, label::TIER_GATEWAY);
+    let always = [
+        ("phase", json!(phase)),
+        ("replicas", json!(gateways.len())),
+        ("readyReplicas", json!(serving(gateways))),
+        ("selector", json!(selector)),
+        ("observedGeneration", json!(facts.view().cluster.metadata.generation)),
+    ];
+    let endpoints =
+        facts.site.map(|site| ("endpoints", status::endpoints(site, &facts.input.settings.cluster_domain)));
+    let version = facts.storage.map(|it| ("layoutVersion", json!(it.core.layout.version)));
+    always
+        .into_iter()
+        .chain(endpoints)
+        .chain(version)
+        .map(|(field, value)| (field.to_owned(), value))
+        .collect()
+}

@@ -1,0 +1,220 @@
+//! A site of three members whose gateways start at once, and a Garage whose answers a test sets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::conditions::GatewayReason;
+use holdfast_crds::gateways::State;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::label;
+use holdfast_crds::status::Time;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use super::super::{Answers, Decision, Facts, OwnView, Runs, Storage, step};
+use crate::act::Kind;
+use crate::garage::{Layout, NodeState};
+use crate::observe::{Observation, PeerView};
+use crate::rollout::NamedPod;
+use crate::site::members::identity;
+use crate::testing::sim::pools::{self, NAME, NAMESPACE, World, id};
+use crate::{backend, conflicts, site};
+
+pub struct Site {
+    pub world: World,
+    /// The identity on the disk of each gateway, by ordinal.
+    pub disks: [NodeId; 3],
+    /// The nodes that no storage node reaches.
+    pub silent: BTreeSet<NodeId>,
+    /// The rows that a storage node has pushed. A gateway has one.
+    pub pushed: Option<u64>,
+    /// The layout and the factor that the gateways show.
+    pub own: Option<(Layout, Option<usize>)>,
+    pub factor: usize,
+    /// The gateway with which every sync fails.
+    pub failing: Option<NodeId>,
+    pub is_observed: bool,
+    pub runs: Runs,
+    pub last: Decision,
+    seconds: i64,
+}
+
+impl Site {
+    pub fn new(replicas: usize) -> Self {
+        let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+        world.settle();
+        let mut site = Self {
+            world,
+            disks: [0xa0, 0xa1, 0xa2].map(id),
+            silent: BTreeSet::new(),
+            pushed: Some(1),
+            own: None,
+            factor: 3,
+            failing: None,
+            is_observed: true,
+            runs: Runs::new(),
+            last: Decision::default(),
+            seconds: 0,
+        };
+        site.edit(&json!({"gateway": {"replicas": replicas}}));
+        site
+    }
+
+    pub fn serving(replicas: usize) -> Self {
+        let mut site = Self::new(replicas);
+        assert_eq!(site.run(90), GatewayReason::Serving, "{:?}", site.last);
+        assert_eq!(site.endpoints(), replicas);
+        site
+    }
+
+    pub fn edit(&mut self, spec: &Value) {
+        self.world.edit(Kind::GarageCluster, NAME, |it| {
+            json_patch::merge(&mut it["spec"], spec);
+            it["metadata"]["generation"] = json!(it["metadata"]["generation"].as_i64().unwrap() + 1);
+        });
+    }
+
+    pub fn pod(&self, ordinal: usize) -> Option<&Value> {
+        self.world.get(Kind::Pod, &format!("{NAME}-gateway-{ordinal}-0"))
+    }
+
+    pub fn uids(&self) -> Vec<Value> {
+        (0..3).filter_map(|it| Some(self.pod(it)?["metadata"]["uid"].clone())).collect()
+    }
+
+    pub fn endpoints(&self) -> usize {
+        (0..3)
+            .filter_map(|it| self.pod(it))
+            .filter(|it| !it["metadata"]["labels"][label::API_SERVING].is_null())
+            .count()
+    }
+
+    pub fn states(&self) -> Vec<State> {
+        self.last.record.iter().flat_map(|it| &it.nodes).map(|it| it.state).collect()
+    }
+
+    pub fn roles(&self) -> Vec<NodeId> {
+        self.world.layout.roles.iter().filter(|(_, it)| !it.is_storage()).map(|(id, _)| *id).collect()
+    }
+
+    pub fn observe(&self) -> Observation {
+        let mut observation = self.world.observe();
+        let core = observation.garage.core.as_mut().unwrap();
+        let up = NodeState { metadata_partition: None, ..core.nodes[&id(0x11)].clone() };
+        core.nodes.extend((0..3).filter(|it| self.pod(*it).is_some()).map(|it| (self.disks[it], up.clone())));
+        for (id, node) in &mut core.nodes {
+            node.is_up &= !self.silent.contains(id);
+        }
+        (core.health.storage_nodes, core.health.storage_nodes_up) = (3, 3);
+        observation
+    }
+
+    pub fn storage(&self) -> Storage {
+        let core = self.observe().garage.core.unwrap();
+        let views = BTreeMap::from([(id(0x11), PeerView::of(core.health.clone(), &core.nodes))]);
+        Storage { core, views, endpoints: Vec::new(), factor: self.factor, host: None }
+    }
+
+    fn decide(&self) -> Decision {
+        let (observation, storage, mut memory) = (self.observe(), self.storage(), site::Memory::default());
+        let (view, now) =
+            (&observation.kubernetes, pools::now() + jiff::SignedDuration::from_secs(self.seconds));
+        let mut answers = Answers {
+            pushed: self.pushed.iter().map(|rows| (id(0x11), vec![*rows])).collect(),
+            ..Answers::default()
+        };
+        answers.failed_syncs = self.failing.map(|it| (id(0x11), [(it, self.seconds.unsigned_abs())].into()));
+
+        for (ordinal, id) in self.disks.into_iter().enumerate() {
+            let Some(pod) =
+                view.pods.iter().find(|it| it.name_any() == format!("{NAME}-gateway-{ordinal}-0"))
+            else {
+                continue;
+            };
+            memory.identities.insert(identity::incarnation(pod).unwrap(), id);
+            let nodes = if self.own.is_some() { BTreeMap::new() } else { storage.core.nodes.clone() };
+            let nodes = nodes.into_iter().filter(|(other, _)| *other != id).collect();
+            answers.own.insert(
+                id,
+                OwnView {
+                    version: storage.core.layout.version,
+                    nodes,
+                    layout: self.own.clone(),
+                    rows: Some(vec![1]),
+                },
+            );
+        }
+        let input = site::Input {
+            observation: &observation,
+            memory: &memory,
+            held: None,
+            settings: &self.world.settings,
+            entropy: &[0; 32],
+        };
+        let site =
+            backend::with_site(&input, now, |it| it.site.clone()).map(backend::gateway::site_for_gateways);
+        let (previous, silence) = (
+            view.cluster.gateways().cloned().unwrap_or_default(),
+            (GatewayReason::StorageNotObserved, String::new()),
+        );
+        let named =
+            previous.rollout.as_ref().and_then(|it| conflicts::live_pod(view, &it.member.as_ref()?.pod_uid));
+        let facts = Facts {
+            cluster: view.cluster.id().unwrap(),
+            input: &input,
+            named: named.map_or(NamedPod::Gone, |_| NamedPod::Cached { is_there: None }),
+            previous,
+            site: site.as_ref(),
+            storage: if self.is_observed { Ok(&storage) } else { Err(&silence) },
+            answers: &answers,
+            runs: &self.runs,
+            attempts: &BTreeMap::new(),
+            open: &conflicts::activities(&view.cluster, view),
+            paused: None,
+            requests: &[],
+            timings: &crate::proof::Timings::default(),
+            now: Time::new(now),
+        };
+        step(&facts, &[])
+    }
+
+    /// Reconciles every five seconds, and returns the last reason of `GatewaysReady`.
+    pub fn run(&mut self, seconds: i64) -> GatewayReason {
+        for _ in 0..seconds / 5 {
+            self.seconds += 5;
+            let decision = self.decide();
+            for action in decision.routing.iter().chain(&decision.layout).chain(&decision.actions) {
+                self.world.perform(action);
+            }
+            self.world.edit(Kind::GarageCluster, NAME, |it| {
+                it["status"]["gateways"] = json!(decision.record);
+                it["status"]["observedGeneration"] = it["metadata"]["generation"].clone();
+            });
+            (self.runs, self.last) = (decision.runs.clone(), decision);
+            self.kubernetes();
+        }
+        self.last.condition.as_ref().map_or(GatewayReason::Serving, |it| it.reason)
+    }
+
+    /// The garbage collector, the StatefulSet controller and the kubelet.
+    fn kubernetes(&mut self) {
+        for ordinal in 0..3 {
+            let name = format!("{NAME}-gateway-{ordinal}");
+            if self.world.get(Kind::GarageNode, &name).is_none() {
+                self.world.objects.retain(|target, _| !target.name.starts_with(&name));
+            }
+            let (Some(set), None) = (self.world.get(Kind::StatefulSet, &name), self.pod(ordinal)) else {
+                continue;
+            };
+            let mut pod = set["spec"]["template"].clone();
+            let running = json!({
+                "apiVersion": "v1", "kind": "Pod", "spec": {"nodeName": "gw"}, "status": self.world.of(Kind::Pod).last().unwrap()["status"],
+                "metadata": {"name": format!("{name}-0"), "namespace": NAMESPACE, "uid": format!("pod-{}", self.world.version)},
+            });
+            json_patch::merge(&mut pod, &running);
+            if pod["spec"]["containers"][0]["readinessProbe"]["tcpSocket"]["port"] != "s3" {
+                pod["status"]["conditions"] = json!([]);
+            }
+            self.world.put(Kind::Pod, pod);
+        }
+    }
+}
