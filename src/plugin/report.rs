@@ -74,6 +74,9 @@ pub struct Report {
     pub federation: Option<holdfast_crds::federation::Federation>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
+    /// Its gateways, as in status.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gateways: Vec<holdfast_crds::gateways::Gateway>,
     /// The automatic metadata snapshots of each member that has reported them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, Snapshots>,
@@ -158,7 +161,11 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let own = nodes
         .iter()
         .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
-    let members: Vec<Member> = own.clone().filter(|node| node.spec.external.is_none()).map(member).collect();
+    let members: Vec<Member> = own
+        .clone()
+        .filter(|node| node.spec.external.is_none() && !node.is_local_gateway())
+        .map(member)
+        .collect();
     let disks = crate::content::disks(cluster, &own.clone().collect::<Vec<_>>());
     let operations = Stored::new(cluster, own.clone()).activities();
     let snapshots =
@@ -205,6 +212,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         requests,
         proof: status.redundancy.as_ref().and_then(|r| proof(cluster, r)),
         nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
+        gateways: status.gateways.map(|it| it.nodes).unwrap_or_default(),
         snapshots,
         buckets: None,
         disks,

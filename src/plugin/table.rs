@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::explain::Urgency;
+use holdfast_crds::gateways::State;
 use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::snapshots::SnapshotState;
 use holdfast_crds::status::{Phase, ServicePhase};
@@ -185,6 +186,7 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         out.push('\n');
         out.push_str(&node_table(&r.nodes, style, now));
     }
+    out.push_str(&gateways(r, style, now));
     out.extend(r.federation.iter().map(|it| crate::federation::table(it, style, now)));
     out.push_str(&crate::content::text(r, style, now));
     out.push_str(&snapshots(r, style, now));
@@ -199,6 +201,28 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         out.push_str(&condition_table(&shown, style, now));
     }
     out
+}
+
+/// The state of each gateway.
+fn gateways(r: &Report, style: Style, now: Timestamp) -> String {
+    if r.gateways.is_empty() {
+        return String::new();
+    }
+    let mut rows = vec![["GATEWAY", "ID", "STATE", "FOR"].map(Cell::from).to_vec()];
+    rows.extend(r.gateways.iter().map(|it| {
+        let urgency = match it.state {
+            State::Serving => Urgency::Good,
+            State::Behind | State::Incompatible => Urgency::Act,
+            _ => Urgency::Waiting,
+        };
+        vec![
+            it.name.as_str().into(),
+            or_dash(it.node_id.map(|id| id.short()).as_deref()),
+            Cell(format!("{:?}", it.state), Some(urgency)),
+            span(now.as_second() - it.since.as_second()).into(),
+        ]
+    }));
+    format!("\n{}", columns(&rows, "", style))
 }
 
 /// The age of each member's last metadata snapshot.

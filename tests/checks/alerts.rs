@@ -202,6 +202,7 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
                 || ContentReason::ALL.iter().any(|r| r.as_str() == w)
                 || RebuildReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
+                || holdfast_crds::conditions::GatewayReason::ALL.iter().any(|r| r.as_str() == w)
                 || holdfast_crds::conditions::FederationReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());

@@ -615,6 +615,37 @@ tests:
               summary: The change of the replication factor of objects/site-b is not making progress.
               description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
 
+  - name: a gateway that is behind, and gateways that are not observed
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_gateways{namespace="objects",cluster="site-a",state="Behind"}
+        values: 0x13 1x10
+      - series: garage_holdfast_gateways{namespace="objects",cluster="site-b",state="Serving"}
+        values: 2x30
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="GatewaysReady",status="Unknown",reason="StorageNotObserved"}
+        values: 1x30
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="GatewaysReady",status="False",reason="Dormant"}
+        values: 1x30
+    alert_rule_test:
+      - { eval_time: 14m, alertname: GarageGatewayBehind, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: GarageGatewayBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
+            exp_annotations:
+              runbook: docs/src/gateways.md#a-gateway-is-behind
+              summary: A gateway of objects/site-a may accept revoked keys.
+              description: It receives no changes and has left the Service, but clients that reach its Pod in another way still get answers. The GatewaysReady condition names it.
+      - { eval_time: 14m, alertname: GarageGatewaysNotReady, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: GarageGatewaysNotReady
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-b }
+            exp_annotations:
+              runbook: docs/src/gateways.md#check-the-gateways
+              summary: The gateways of objects/site-b have not been ready for 15 minutes.
+              description: The GatewaysReady condition names the gateway and the next step. While it is Unknown, a gateway that accepts revoked keys is not noticed.
+
   - name: redundancy that was not proven for 30 days, or never
     interval: 1m
     start_timestamp: 2026-03-31T00:00:00Z

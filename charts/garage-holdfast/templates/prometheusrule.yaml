@@ -240,6 +240,36 @@ spec:
               The federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been ready for 30 minutes.
             description: >-
               The FederationReady condition names the site and the next step.
+        - alert: GarageGatewayBehind
+          expr: >-
+            max by (namespace, cluster) (garage_holdfast_gateways{state="Behind"}) > 0
+          for: 1m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "gateways.md#a-gateway-is-behind") | nindent 12 }}
+            summary: >-
+              A gateway of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} may accept revoked keys.
+            description: >-
+              It receives no changes and has left the Service, but clients that reach its Pod in another way still get answers. The GatewaysReady condition names it.
+        - alert: GarageGatewaysNotReady
+          expr: >-
+            sum by (namespace, cluster) (garage_holdfast_condition{type="GatewaysReady",status!="True",reason!~"Behind|Dormant"}) > 0
+          for: 15m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "gateways.md#check-the-gateways") | nindent 12 }}
+            summary: >-
+              The gateways of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 15 minutes.
+            description: >-
+              The GatewaysReady condition names the gateway and the next step. While it is Unknown, a gateway that accepts revoked keys is not noticed.
         - alert: GarageSnapshotsFailing
           expr: >-
             garage_holdfast_member_snapshots_failing == 1

@@ -7,7 +7,7 @@ use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::annotation::cluster::{
     STATIC_CREDENTIALS_REVISION, STATIC_CREDENTIALS_SECRET, STATIC_CREDENTIALS_SOURCES,
 };
-use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, label, previous};
+use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER, label, previous};
 use holdfast_crds::operation::Stored;
 use holdfast_crds::requests::RequestKind;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -90,6 +90,9 @@ fn check(inventory: &Inventory, found: &mut Findings) {
                 "{title}: garage-operator will restart every member whose Pod garage-holdfast created or changed. Client requests \
                  can fail meanwhile"
             ));
+        }
+        if typed.runs_edge_gateways() {
+            found.warnings.push(format!("{title}: garage-operator will restart its gateways, and send clients to them before they have the keys"));
         }
         for member in typed.excluded_members() {
             found.warnings.push(format!(
@@ -199,9 +202,16 @@ fn without_own_conditions(object: &Value) -> Value {
 
 fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let remove = |cluster: &Value| {
-        let index = items(&cluster["metadata"]["finalizers"]).position(|it| it == DELETE_CLAIMS_FINALIZER)?;
-        let entry = format!("/metadata/finalizers/{index}");
-        let patch = json!([{"op": "test", "path": entry, "value": DELETE_CLAIMS_FINALIZER}, {"op": "remove", "path": entry}]);
+        let all: Vec<&Value> = items(&cluster["metadata"]["finalizers"]).collect();
+        let others: Vec<_> = all
+            .iter()
+            .filter(|it| ![DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER].contains(&text(it)))
+            .collect();
+        if others.len() == all.len() {
+            return None;
+        }
+        let list = "/metadata/finalizers";
+        let patch = json!([{"op": "test", "path": list, "value": all}, {"op": "replace", "path": list, "value": others}]);
         let kubectl = tools.kubectl_in(namespace(cluster));
         Some(format!(
             "{kubectl} patch garagecluster {} --type=json --patch {}",

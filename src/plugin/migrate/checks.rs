@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use super::installation::{self, Installation};
 use super::inventory::{
-    Inventory, annotation, belongs_to, condition, has_pods, is_deleted, items, name, namespace, text, title,
+    Inventory, annotation, belongs_to, condition, has_pods, is_deleted, is_gateway, items, name, namespace,
+    text, title,
 };
 use super::{image, network, steps};
 
@@ -123,16 +124,24 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
     } else {
         format!(
             "members {}, claims {}, layout version {}",
-            nodes.iter().filter(|it| it["spec"]["external"].is_null()).count(),
+            nodes.iter().filter(|it| it["spec"]["external"].is_null() && !is_gateway(it)).count(),
             claims.len(),
             cluster["status"]["layoutVersion"]
         )
     };
     let (buckets, keys) = (count("GarageBucket"), count("GarageKey"));
-    found.sites.push(format!("{site}: {members}, buckets {buckets}, keys {keys}"));
+    let has_gateways = typed.spec.gateway.is_some()
+        || nodes.iter().any(|it| it["spec"]["external"].is_null() && is_gateway(it));
+    let gateways = if has_gateways {
+        format!(", gateways {}", inventory.members(cluster).filter(|it| is_gateway(it)).count())
+    } else {
+        String::new()
+    };
+    found.sites.push(format!("{site}: {members}{gateways}, buckets {buckets}, keys {keys}"));
 
     // Once this operator runs the site, holds and deletions are its own.
-    let is_adopted = inventory.is_switched() && !cluster["status"]["memberRollout"].is_null();
+    let is_adopted = inventory.is_switched()
+        && (!cluster["status"]["memberRollout"].is_null() || typed.gateways().is_some());
     let mut open: Vec<String> = typed.external_layout_operation().map(str::to_owned).into_iter().collect();
     if !is_adopted {
         open.extend(unfinished(cluster, &typed));
@@ -148,10 +157,10 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
     for request in ONE_SHOT.into_iter().filter(|it| annotation(cluster, &format!("{PREFIX}{it}")).is_some()) {
         found.warnings.push(format!("{site}: this operator ignores the annotation {request}"));
     }
-    if !is_handle && cluster["spec"]["layoutManagement"]["autoApply"] == false {
+    if (!is_handle || has_gateways) && cluster["spec"]["layoutManagement"]["autoApply"] == false {
         found.warnings.push(format!(
             "{site}: spec.layoutManagement.autoApply is false, which garage-operator stores by default. This operator then leaves \
-             the roles of new members to you; set it to true to have them assigned"
+             the roles of new members and gateways to you; set it to true to have them assigned"
         ));
     }
     let has_external_nodes = nodes.iter().any(|it| !it["spec"]["external"].is_null());
@@ -172,8 +181,31 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
         .warnings
         .extend(network::warnings(inventory, cluster).into_iter().map(|what| format!("{site}: {what}")));
     image::check(inventory, cluster, &site, found);
+    if has_gateways {
+        check_gateways(inventory, cluster, &site, found);
+    }
     if inventory.is_switched() && !is_handle {
         confirm(inventory, cluster, &site, is_adopted, found);
+    }
+}
+
+/// Names the gateways that would lose their clients, and the roles that this operator would change.
+fn check_gateways(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Findings) {
+    if inventory.is_switched() {
+        return found.pending.extend(match condition(cluster, ConditionType::GatewaysReady.as_str()) {
+            Some(it) if it["status"] == "True" => None,
+            Some(it) => Some(format!("{site}: {}: {}", text(&it["reason"]), text(&it["message"]))),
+            None => Some(format!("{site}: the operator does not run its gateways yet")),
+        });
+    }
+    if let Some(it) = condition(cluster, "GatewayConnected").filter(|it| it["reason"] != "Connected") {
+        found.blockers.push(format!(
+"{site}: GatewayConnected has the reason {}. This operator gives no clients to a gateway that the storage nodes cannot dial, \
+             because it accepts revoked keys; set spec.gateway.rpcPublicAddr to an address that they reach", text(&it["reason"])));
+    }
+    if items(&cluster["status"]["pendingGatewayTombstones"]).next().is_some() {
+        found.blockers.push(format!("{site}: the layout has roles of former gateways (status.pendingGatewayTombstones); remove them first, so that the \
+             migration changes no layout"));
     }
 }
 

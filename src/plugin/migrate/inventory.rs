@@ -235,3 +235,8 @@ pub fn belongs_to(object: &Value, cluster: &Value) -> bool {
         reference["namespace"].as_str().filter(|it| !it.is_empty()).unwrap_or_else(|| namespace(object));
     of == Some(name(cluster)) && place == namespace(cluster)
 }
+
+/// Whether a Pod or a GarageNode belongs to a gateway.
+pub fn is_gateway(object: &Value) -> bool {
+    object["spec"]["gateway"] == true || label_of(object, label::TIER) == Some(label::TIER_GATEWAY)
+}

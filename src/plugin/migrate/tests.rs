@@ -159,7 +159,7 @@ fn an_uninstall_that_could_delete_the_crds_is_never_suggested() {
 #[test]
 fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration() {
     type Change = fn(&mut Inventory);
-    let cases: [(&str, Change); 12] = [
+    let cases: [(&str, Change); 14] = [
         ("GarageReplication garage/offsite", |it| {
             it.unknown.push(of_site("GarageReplication", "garage", "offsite", json!({})));
         }),
@@ -167,7 +167,18 @@ fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration()
         ("status.storageRollout", |it| it.clusters[0]["status"]["storageRollout"] = json!({})),
         ("autoModePvcHandoffs", |it| it.clusters[0]["status"]["autoModePvcHandoffs"] = json!([{}])),
         ("latest change", |it| it.clusters[0]["metadata"]["generation"] = json!(2)),
-        ("spec.gateway", |it| it.clusters[0]["spec"]["gateway"] = json!({"replicas": 2})),
+        ("spec.gateway.rpcPublicAddr", |it| {
+            it.clusters[0]["spec"]["gateway"] = json!({"rpcPublicAddr": "a:3901"});
+        }),
+        ("ForwardOnly", |it| {
+            it.clusters[0]["spec"]["gateway"] = json!({});
+            it.clusters[0]["status"]["conditions"][0]["type"] = json!("GatewayConnected");
+            it.clusters[0]["status"]["conditions"][0]["reason"] = json!("ForwardOnly");
+        }),
+        ("former gateways", |it| {
+            it.clusters[0]["spec"]["gateway"] = json!({});
+            it.clusters[0]["status"]["pendingGatewayTombstones"] = json!(["ab"]);
+        }),
         ("cyclePhase", |it| it.nodes[0]["status"]["cyclePhase"] = json!("Syncing")),
         ("to the layout", |it| it.nodes[0]["status"]["inLayout"] = json!(false)),
         ("deletion of GarageNode", |it| {
@@ -201,7 +212,8 @@ fn a_migration_is_complete_only_when_a_running_operator_has_adopted_every_site()
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
-    let changes: [fn(&mut Inventory); 5] = [
+    let changes: [fn(&mut Inventory); 6] = [
+        |it| it.clusters[0]["spec"]["gateway"] = json!({}),
         |it| it.webhooks = before().webhooks,
         |it| it.previous = before().previous,
         |it| it.doubts.push("No operator is running".to_owned()),

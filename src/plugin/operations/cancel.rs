@@ -31,9 +31,11 @@ pub struct Arguments {
 fn choose(site: &Site, named: Option<Kind>) -> Result<Activity, Failure> {
     let mut open = site.activities();
     open.retain(|it| named.map_or(it.parent.is_none() && it.kind != Kind::Proof, |kind| it.kind == kind));
-    // A rollout that waits is usually waiting for the other one.
-    if open.iter().any(|it| it.kind != Kind::Rollout) {
-        open.retain(|it| it.kind != Kind::Rollout);
+    // These are usually waiting for the other one.
+    for kind in [Kind::Gateways, Kind::Rollout] {
+        if open.iter().any(|it| it.kind != kind) {
+            open.retain(|it| it.kind != kind);
+        }
     }
     let Some(first) = open.first() else {
         let what = named.map_or("operation", Kind::word);
@@ -80,6 +82,9 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         Kind::Rollout if site.cluster.annotation(RESTART_AT).is_some() => Some(RequestKind::Restart),
         Kind::Rollout => {
             return impossible("it ends when the members have the spec; to turn back, revert the spec");
+        }
+        Kind::Gateways => {
+            return impossible("it ends when the gateways match the spec; to turn back, revert the spec");
         }
         _ => return impossible("that cannot be cancelled; it changes no member"),
     };

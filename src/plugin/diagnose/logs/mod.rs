@@ -1,4 +1,4 @@
-//! `logs`: prints the logs of a site's members and of the operator.
+//! `logs`: prints the logs of a site's members and gateways, and of the operator.
 
 mod follow;
 mod reader;
@@ -11,6 +11,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
+use holdfast_crds::gateways::Gateway;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::node::GarageNode;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
@@ -29,7 +30,7 @@ use crate::{Failure, code, request};
 pub struct Arguments {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
-    /// Only this member: its GarageNode, POOL/NODE, or the name of its Node (repeatable)
+    /// Only this member or gateway: its name, POOL/NODE, or the Node of a member (repeatable)
     #[arg(short = 'm', long)]
     member: Vec<String>,
     /// The operator instead of the members
@@ -111,25 +112,30 @@ struct Selection<'a> {
     site: Option<String>,
     /// The members that were named, or else all that were known at the start.
     members: Vec<MemberName>,
+    /// The same for the gateways.
+    gateways: Vec<Gateway>,
 }
 
 impl<'a> Selection<'a> {
     async fn new(api: &'a Cluster, arguments: &'a Arguments) -> Result<Self, Failure> {
         if arguments.operator {
-            return Ok(Self { api, arguments, site: None, members: Vec::new() });
+            return Ok(Self { api, arguments, site: None, members: Vec::new(), gateways: Vec::new() });
         }
         let name = crate::operands::site(api, arguments.cluster.as_deref()).await?;
         let site = api.site(&name).await?;
+        let mut gateways = site.cluster.gateways().map(|it| it.nodes.clone()).unwrap_or_default();
+        gateways.retain(|it| arguments.member.is_empty() || arguments.member.contains(&it.name));
         let members = if arguments.member.is_empty() {
             site.members().filter_map(GarageNode::member).collect()
         } else {
             arguments
                 .member
                 .iter()
+                .filter(|word| gateways.iter().all(|it| it.name != **word))
                 .map(|word| request::member_named(&site, word))
                 .collect::<Result<_, _>>()?
         };
-        Ok(Self { api, arguments, site: Some(name), members })
+        Ok(Self { api, arguments, site: Some(name), members, gateways })
     }
 
     /// The containers as they are now.
@@ -139,9 +145,11 @@ impl<'a> Selection<'a> {
         if let Some(site) = &self.site {
             for pod in api.site_pods(site).await? {
                 let member = self.members.iter().find(|member| is_pod_of(&pod, member));
-                // A Pod may be older than its GarageNode, or be a gateway.
-                if member.is_some() || arguments.member.is_empty() {
-                    let label = member.map_or_else(|| pod.name_any(), MemberName::to_string);
+                let gateway = self.gateways.iter().find(|it| it.pod == pod.name_any());
+                let name = member.map(MemberName::to_string).or_else(|| Some(gateway?.name.clone()));
+                // A Pod may be older than its GarageNode.
+                if name.is_some() || arguments.member.is_empty() {
+                    let label = name.unwrap_or_else(|| pod.name_any());
                     sources.push(Source { label, pod, container: arguments.container.clone() });
                 }
             }
@@ -179,6 +187,11 @@ impl<'a> Selection<'a> {
             self.members.iter().filter(|member| !sources.iter().any(|it| is_pod_of(&it.pod, member)))
         {
             eprintln!("warning: {member} has no Pod");
+        }
+        for gateway in
+            self.gateways.iter().filter(|gateway| sources.iter().all(|it| it.label != gateway.name))
+        {
+            eprintln!("warning: {} has no Pod", gateway.name);
         }
         if (self.arguments.operator || self.arguments.all)
             && !sources.iter().any(|it| it.container == OPERATOR)
