@@ -50,3 +50,4 @@ spec:
             labelSelector:
               matchLabels:
                 garage.rajsingh.info/cluster: site-a
+                garage.rajsingh.info/tier: storage
