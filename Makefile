@@ -127,7 +127,7 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals refills clients sites buckets \
-  standalone sizes proofs waits restores rolling factor kubelets compatibility
+  standalone sizes proofs waits restores rolling factor gateways kubelets compatibility
 TESTS := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -202,6 +202,9 @@ soak-rolling:
 
 soak-factor:
 	tests/suite.sh factor
+
+soak-gateways:
+	tests/suite.sh gateways
 
 soak-kubelets:
 	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet

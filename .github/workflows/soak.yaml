@@ -36,6 +36,7 @@ jobs:
           - restores
           - rolling
           - factor
+          - gateways
           - kubelets
           - compatibility
     runs-on: ubuntu-24.04

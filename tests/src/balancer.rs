@@ -45,6 +45,20 @@ impl Balancer {
         Self { island, _task: task }
     }
 
+    /// Stands in for the cluster IP of a Service's S3 port: each connection goes to the next endpoint.
+    pub async fn for_clients(bed: &Bed, namespace: &str, service: &str) -> Result<(Self, SocketAddr)> {
+        let listener =
+            TcpListener::bind((bed.network.host_ip(), 0)).await.doing(|| "listening for clients")?;
+        let address = listener.local_addr().doing(|| "listening for clients")?;
+        let ((island, seen), mut task) = (watch::channel(BTreeSet::new()), JoinSet::new());
+        let (namespace, service, port) = (namespace.to_owned(), service.to_owned(), "s3".to_owned());
+        task.spawn(
+            Route { client: bed.client.clone(), namespace, service, port, island: seen, turn: Some(0) }
+                .serve(listener),
+        );
+        Ok((Self { island, _task: task }, address))
+    }
+
     /// Ends and refuses every connection between one of these addresses and any other.
     pub fn cut_off(&self, addresses: BTreeSet<IpAddr>) {
         self.island.send_replace(addresses);
@@ -72,6 +86,7 @@ async fn reconcile(bed: &Bed, served: &mut BTreeMap<String, JoinSet<()>>, island
                 service: service.name_any(),
                 port: port.name.unwrap_or_default(),
                 island: island.clone(),
+                turn: None,
             };
             listeners.spawn(route.serve(listener));
         }
@@ -93,13 +108,16 @@ struct Route {
     service: String,
     port: String,
     island: Island,
+    /// The number of the connection. Without it, all go to the first endpoint.
+    turn: Option<usize>,
 }
 
 impl Route {
-    async fn serve(self, listener: TcpListener) {
+    async fn serve(mut self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         while let Ok((stream, from)) = listener.accept().await {
             while connections.try_join_next().is_some() {}
+            self.turn = self.turn.map(|turn| turn + 1);
             let route = self.clone();
             connections.spawn(async move {
                 if let Err(error) = route.forward(stream, from.ip()).await {
@@ -137,7 +155,9 @@ impl Route {
             let ready = slice
                 .endpoints
                 .iter()
-                .find(|it| it.conditions.as_ref().and_then(|it| it.ready) != Some(false))?;
+                .filter(|it| it.conditions.as_ref().and_then(|it| it.ready) != Some(false))
+                .cycle()
+                .nth(self.turn.unwrap_or(0))?;
             Some(SocketAddr::new(ready.addresses.first()?.parse().ok()?, u16::try_from(port.port?).ok()?))
         };
         slices.iter().find_map(first).ok_or_else(|| Error::other(format!("{} has no endpoint", self.service)))

@@ -117,6 +117,17 @@ impl Store {
         }
     }
 
+    /// Another client with the same bucket and key. It keeps its connections.
+    #[must_use]
+    pub fn at(&self, endpoint: SocketAddr) -> Self {
+        Self::with_key(&self.name, self.key_id(), self.credentials.secret(), endpoint)
+    }
+
+    /// The ID of its key.
+    pub fn key_id(&self) -> &str {
+        self.credentials.key()
+    }
+
     /// The same bucket through a Service. Each request makes a new connection, so that the Service routes each one, and a failed
     /// connection is retried as S3 clients do.
     pub fn through_service(self, service: SocketAddr) -> Result<Self> {

@@ -254,6 +254,15 @@ impl Network {
         Ok(())
     }
 
+    /// Drops what a Pod sends to one TCP port of an address. The connections that are opened from there keep working.
+    pub fn block(&self, pod_uid: &str, to: SocketAddr) -> Result<()> {
+        let pod = self.pod(pod_uid).ok_or_else(|| unknown_pod(pod_uid))?;
+        ip_batch(
+            Some(&pod.netns),
+            &format!("rule add to {} ipproto tcp dport {} blackhole\n", to.ip(), to.port()),
+        )
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

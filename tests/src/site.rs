@@ -317,9 +317,14 @@ impl Site {
             .await
     }
 
-    /// The site's running Pods with an address, by Node.
+    /// The Pods of the site's members that have an address, by Node.
     pub async fn members(&self, bed: &Bed) -> Result<Vec<Member>> {
-        self.members_with(bed, "").await
+        self.members_with(bed, ",garage.rajsingh.info/tier!=gateway").await
+    }
+
+    /// The same for its gateways.
+    pub async fn gateways(&self, bed: &Bed) -> Result<Vec<Member>> {
+        self.members_with(bed, ",garage.rajsingh.info/tier=gateway").await
     }
 
     /// The members to which the client Service sends requests.

@@ -18,6 +18,7 @@ mod factor;
 mod federation;
 mod federation_turns;
 mod flux;
+mod gateways;
 mod kubelet;
 mod kubelet_claims;
 mod kubelet_migrate;
@@ -60,6 +61,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("federation", federation::suite()),
         ("federation_turns", federation_turns::suite()),
         ("kubelet_claims", kubelet_claims::suite()),
+        ("replace_disk", replace_disk::suite()),
         ("operate", operate::suite()),
         ("factor", factor::suite()),
         ("kubelet_unattended", kubelet_claims::unattended()),
@@ -78,7 +80,6 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("refill", refill::suite()),
         ("service", service::suite()),
         ("traffic", traffic::suite()),
-        ("replace_disk", replace_disk::suite()),
         ("flux", flux::suite()),
         ("ordinary", ordinary::suite()),
         ("writes", writes::suite()),
@@ -89,6 +90,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("claims", claims::suite()),
         ("clients", clients::suite()),
         ("disk_failures", disk_failures::suite()),
+        ("gateways", gateways::suite()),
         ("proof", proof::suite()),
         ("refill_speed", refill_speed::suite()),
         ("snapshots", snapshots::suite()),

@@ -202,10 +202,12 @@ fn binds(container: &Container, image: &Image, sandbox: &Sandbox) -> Result<Vec<
             std::fs::create_dir_all(&volume.path)
                 .map_err(|error| format!("mkdir {}: {error}", volume.path.display()))?;
         }
+        let source =
+            mount.sub_path.as_ref().map_or_else(|| volume.path.clone(), |path| volume.path.join(path));
         let metadata =
-            std::fs::metadata(&volume.path).map_err(|error| format!("{}: {error}", volume.path.display()))?;
+            std::fs::metadata(&source).map_err(|error| format!("{}: {error}", source.display()))?;
         binds.push(Bind {
-            source: volume.path.clone(),
+            source,
             target: mount.mount_path.clone(),
             read_only: volume.read_only || mount.read_only == Some(true),
             directory: metadata.is_dir(),

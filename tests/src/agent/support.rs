@@ -63,7 +63,7 @@ const VOLUMES: &[&str] = &[
     "secret",
 ];
 const PROJECTIONS: &[&str] = &["configMap", "downwardAPI", "secret", "serviceAccountToken"];
-const MOUNT: &[&str] = &["mountPath", "name", "readOnly"];
+const MOUNT: &[&str] = &["mountPath", "name", "readOnly", "subPath"];
 const HANDLERS: &[&str] = &["exec", "httpGet", "tcpSocket", "sleep"];
 /// Handled, or without effect on what a process in a test environment can do.
 const SECURITY: &[&str] = &[
@@ -270,8 +270,8 @@ mod tests {
     #[rstest::rstest]
     #[case(json!({"containers": [], "volumes": [{"name": "v", "nfs": {"path": "/", "server": "s"}}]}), "volume v: nfs")]
     #[case(json!({"containers": [], "hostNetwork": true}), "spec.hostNetwork")]
-    #[case(json!({"containers": [{"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v", "subPath": "x"}]}]}),
-        "container c: volumeMount \"v\": subPath")]
+    #[case(json!({"containers": [{"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v", "subPathExpr": "x"}]}]}),
+        "container c: volumeMount \"v\": subPathExpr")]
     #[case(json!({"containers": [], "initContainers": [{"name": "c", "restartPolicy": "Always"}]}),
         "container c: restartPolicy")]
     #[case(json!({"containers": [{"name": "c", "livenessProbe": {"grpc": {"port": 1}}}]}),

@@ -15,6 +15,7 @@ use holdfast_tests::times::{let_pass, sleep};
 use serde_json::{Value, json};
 
 use self::sites::{ALLOWED, Federation, READY, WITHIN, says};
+use crate::gateways;
 use crate::steps::{Admin, Result, eventually};
 
 const REQUEST_TURN: &str = "garage.rajsingh.info/request-turn";
@@ -30,6 +31,7 @@ pub fn suite() -> Suite {
             test!(Ci, the_sites_form_from_manifests_and_reconnect_when_all_pods_have_new_addresses),
             test!(Ci, drains_on_all_sites_at_once_fail_no_request),
             test!(Ci, the_dead_disk_of_a_follower_is_replaced),
+            test!(Soak, the_writer_gives_and_takes_the_role_of_a_followers_gateway),
             test!(Soak, rollouts_on_two_sites_take_turns),
             test!(Soak, a_site_that_is_cut_off_keeps_its_turn_until_it_is_declared_gone),
             test!(Soak, a_site_that_is_cut_off_while_it_asks_gets_the_turn_only_when_it_is_back),
@@ -92,6 +94,22 @@ async fn drains_on_all_sites_at_once_fail_no_request(bed: Arc<Bed>) -> TestResul
     };
     let reboots = futures::future::try_join_all(federation.sites().map(reboot));
     federation.under_load(async { reboots.await.map(drop) }).await
+}
+
+async fn the_writer_gives_and_takes_the_role_of_a_followers_gateway(bed: Arc<Bed>) -> TestResult {
+    let federation @ Federation { east, south, .. } = Federation::get(&bed).await?;
+    let (writer, metadata) =
+        (east.site.member(&bed, "east-2").await?, gateways::volumes(&bed, "gw-1", "gateway").await?);
+    let store = east.site.store(std::slice::from_ref(&writer), "through-a-gateway").await?;
+    let step = async {
+        south.edit(json!({"gateway": {"replicas": 1, "metadata": metadata}})).await?;
+        assert_eq!(gateways::serving(south, 1).await?, gateways::roles(&east.site, &writer).await?);
+        gateways::Clients::start(south, "store-gateway", &store).await?.finish().await?;
+        south.edit(json!({"gateway": {"replicas": 0}})).await?;
+        assert_eq!(gateways::serving(south, 0).await?, gateways::roles(&east.site, &writer).await?);
+        Ok(())
+    };
+    federation.under_load(Box::pin(step)).await
 }
 
 async fn rollouts_on_two_sites_take_turns(bed: Arc<Bed>) -> TestResult {

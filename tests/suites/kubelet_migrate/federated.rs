@@ -1,10 +1,11 @@
-//! The migration of a site whose members have addresses of their own, and that shares its layout with a NAS.
+//! The migration of a site that has gateways, whose members have addresses of their own, and that shares its layout with a NAS.
 
 use std::sync::Arc;
 
 use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::site::{Member, garage_image, yaml};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
@@ -63,8 +64,13 @@ async fn start_nas(bed: &Bed) -> Result<Member> {
 
 async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    let _nodes =
-        Kubelets::start(bed.clone(), &site.claim_nodes, &claims::disks(FIRST), assets::GARAGE).await?;
+    let _nodes = Kubelets::start(
+        bed.clone(),
+        &site.claim_nodes,
+        &[FIRST, super::SECOND].map(claims::disks).concat(),
+        assets::GARAGE,
+    )
+    .await?;
     let admin = Admin { bed: bed.clone(), site: site.clone() };
     admin.kubectl("create namespace garage").await?;
     for node in &site.claim_nodes {
@@ -79,6 +85,18 @@ async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc
     };
     let (objects, before) = (unchanged(&admin).await?, addresses_and_layout().await?);
     load.run(PACE);
+    let mut of_gateways = Vec::new();
+    for (service, object_size) in [("garage-gateway", 1_000), ("door", 1_001)] {
+        let address = format!(
+            "{}:3900",
+            admin.kubectl(&format!("get service {service} -o jsonpath={{.spec.clusterIP}}")).await?
+        )
+        .parse()?;
+        let mut load = Load::new(Arc::new(load.store().at(address).through_service(address)?));
+        eventually("the Service has an endpoint", async || Ok(load.write(1, object_size).await?)).await?;
+        load.run(Pace { object_size, ..PACE });
+        of_gateways.push(load);
+    }
 
     let report = migrate(&bed, &[], 0).await?;
     assert!(report.contains("it is federated, and has no spec.layoutManagement.siteRole"), "{report}");
@@ -90,7 +108,14 @@ async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc
     site.annotate(&bed, "garage.rajsingh.info/unmanaged-nodes", Some(&id)).await?;
     // A rollout would have begun by the time that a member may go down.
     admin.wait_for("next").await?;
-    assert_eq!(unchanged(&admin).await?, objects);
+    // The gateway beside the members gets a configuration of its own, for its next Pod.
+    let mut after = unchanged(&admin).await?;
+    after.retain(|line| !line.contains("nodecfg-garage-gateway"));
+    assert_eq!(after, objects);
+    for mut load in of_gateways {
+        assert_eq!(load.stop().await.failures, [""; 0]);
+    }
+    assert!(admin.run("logs --member garage-gateway-0", 0).await?.contains("Loading configuration"));
     assert_eq!(addresses_and_layout().await?, before);
 
     // The first change of the spec gives the Pods their init container.

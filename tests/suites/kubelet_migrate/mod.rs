@@ -5,6 +5,7 @@
 
 mod diagnose;
 pub mod federated;
+mod gateways;
 mod previous;
 
 use std::net::SocketAddr;

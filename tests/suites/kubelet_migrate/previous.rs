@@ -11,17 +11,19 @@ use holdfast_tests::site::{Member, Site};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use super::gateways;
 use crate::steps::{Result, eventually};
 
 const SITE: &str = include_str!("../../fixtures/migration/site.yaml");
-const MEMBER: &str = include_str!("../../fixtures/migration/member.yaml");
+pub const MEMBER: &str = include_str!("../../fixtures/migration/member.yaml");
 const BUCKET: &str = include_str!("../../fixtures/migration/bucket.yaml");
 /// The start of the hash of the fixture's garage.toml.
 const CONFIG_HASH: &str = "f88252cf72130734";
 const TOKEN_ID: &str = "58af76b13160ce857c597efb";
 /// The fields of a cluster's status that garage-operator does not have.
-const OWN_STATUS: [&str; 8] = [
+const OWN_STATUS: [&str; 9] = [
     "disruption",
+    "gateways",
     "memberRemoval",
     "memberRollout",
     "nodeLocalService",
@@ -31,7 +33,7 @@ const OWN_STATUS: [&str; 8] = [
     "spentRequests",
 ];
 
-fn documents(text: &str) -> Result<Vec<Value>> {
+pub fn documents(text: &str) -> Result<Vec<Value>> {
     Ok(serde_norway::Deserializer::from_str(text)
         .map(Value::deserialize)
         .collect::<std::result::Result<_, _>>()?)
@@ -156,6 +158,36 @@ impl Builder<'_> {
         Ok(address)
     }
 
+    /// Returns each gateway with its role.
+    async fn create_gateways(
+        &mut self,
+        site: &Site,
+        of_site: &[Value],
+        nas: &Member,
+    ) -> Result<Vec<(Member, Value)>> {
+        self.bed.apply(&holdfast_tests::claims::manifest("kn-2", super::SECOND)?).await?;
+        self.create(gateways::objects(of_site, nas)?).await?;
+        let mut all = Vec::new();
+        for (cluster, name, pod) in gateways::ALL {
+            let (bed, site) = (self.bed, Site { name: cluster.to_owned(), ..site.clone() });
+            let gateway = eventually("the gateway has an address", async || {
+                Ok(site.gateways(bed).await?.pop().ok_or("it has none")?)
+            })
+            .await?;
+            let id = eventually("the gateway runs", async || node_id(&site, &gateway).await).await?;
+            let uid = &self.values[&format!("UID(GarageCluster/{cluster})")];
+            let tags = json!([
+                format!("cluster:{cluster}/garage"),
+                format!("cluster-uid:{uid}"),
+                "tier:gateway",
+                pod
+            ]);
+            all.push((gateway, json!({"id": id, "zone": "default", "capacity": null, "tags": tags})));
+            self.values.insert(format!("ID({name})"), id);
+        }
+        Ok(all)
+    }
+
     async fn write_status(&self) -> Result<()> {
         for object in self.created.iter().filter(|object| !object["status"].is_null()) {
             let (kind, name) =
@@ -169,7 +201,7 @@ impl Builder<'_> {
     }
 }
 
-/// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated.
+/// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated and has gateways.
 pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store> {
     let mut builder = Builder { bed, values: BTreeMap::new(), created: Vec::new() };
     let mut objects = documents(SITE)?;
@@ -180,8 +212,9 @@ pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store
         cluster["spec"]["remoteClusters"] =
             json!([{"name": "nas", "zone": "cellar", "connection": connection}]);
         cluster["spec"]["publicEndpoint"] = public_endpoint();
+        cluster["spec"]["gateway"] = gateways::tier();
     }
-    builder.create(objects).await?;
+    builder.create(objects.clone()).await?;
     let names = [0, 1, 2].map(|ordinal| site.garage_node(ordinal));
     let mut addresses = BTreeMap::new();
     for (ordinal, name) in names.iter().enumerate() {
@@ -211,6 +244,11 @@ pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store
         let id = eventually("the NAS runs", async || node_id(site, nas).await).await?;
         roles.push(json!({"id": id, "zone": "cellar", "capacity": 5_u64 << 30, "tags": ["nas"]}));
         peers.push(format!("{id}@{}:3901", nas.ip));
+        for (gateway, role) in builder.create_gateways(site, &objects, nas).await? {
+            peers.push(format!("{}@{}:3901", role["id"].as_str().unwrap(), gateway.ip));
+            roles.push(role);
+            members.push(gateway);
+        }
     }
     let first = &members[0];
     site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
@@ -219,7 +257,7 @@ pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store
         eventually("the members are connected", async || {
             site.admin_post(member, "ConnectClusterNodes", json!(peers)).await?;
             let health = site.admin_get(member, "GetClusterHealth").await?;
-            if health["status"] == "healthy" && health["storageNodes"] == roles.len() {
+            if health["status"] == "healthy" && health["storageNodes"] == 3 + nas.iter().count() {
                 Ok(())
             } else {
                 Err(health.to_string().into())

@@ -1,8 +1,10 @@
 //! Disk replacements on the simulated kubelet: interrupted, cancelled, mistyped, and for each kind of member.
 
-mod on_claims;
+pub mod on_claims;
 mod pool;
 
+use crate::gateways::beside::gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer;
+use crate::gateways::edge::an_edge_gateway_serves_a_garage_outside_of_kubernetes;
 use crate::steps::{Admin, Result};
 use holdfast_tests::bed;
 use holdfast_tests::load::Load;
@@ -27,6 +29,8 @@ pub fn suite() -> Suite {
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Ci, a_mistake_is_refused_before_anything_is_changed),
+            test!(Ci, an_edge_gateway_serves_a_garage_outside_of_kubernetes),
+            test!(Ci, gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer),
             test!(Ci, a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step),
             test!(Soak, a_cancelled_replacement_gives_the_member_its_old_volume_back),
             test!(Soak, status_tells_how_to_finish_a_replacement_whose_site_was_pruned),

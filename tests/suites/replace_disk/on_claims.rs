@@ -10,12 +10,13 @@ use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
 use super::{OBJECTS, read_back, write};
+use crate::gateways::{self, Clients, beside};
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
 const CONDITION: &str = "DiskReplaced";
 const REQUEST: &str = "replace-disk-request";
 
-async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
+pub async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
     site.ensure_up(bed).await?;
@@ -75,6 +76,11 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     let others: Vec<Member> = site.members(&bed).await?.into_iter().filter(|it| it.node != "kn-2").collect();
     load.store().set_endpoints(&others.iter().map(Member::s3).collect::<Vec<_>>());
     load.run(Pace { object_size: 2_000, pause: std::time::Duration::from_millis(500), writers: 1 });
+    beside::scale(&admin, 1).await?;
+    gateways::serving(&admin, 1).await?;
+    let store = site.store(&site.gateways(&bed).await?, "through-a-gateway").await?;
+    let clients = Clients::start(&admin, beside::SERVICE, &store).await?;
+    let version = site.admin_get(&others[0], "GetClusterLayout").await?["version"].as_i64().unwrap();
     // The scheduler could take either set. The old volumes would be erased with their claims.
     claims::add_volumes(&bed, "kn-4", FIRST).await?;
     claims::add_volumes(&bed, "kn-5", FIRST).await?;
@@ -109,7 +115,8 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     admin.apply_annotation(REQUEST, None).await?;
     assert_eq!(site.claim_member(&bed, &member).await?.node, "kn-5");
     assert_ne!(site.identity(&bed, &member).await?, identity);
-    assert_eq!(site.admin_get(&others[0], "GetClusterLayout").await?["version"], 2);
+    assert_eq!(site.admin_get(&others[0], "GetClusterLayout").await?["version"], version + 1);
+    clients.finish().await?;
     for node in ["kn-2", "kn-5"] {
         assert_eq!(bed.disks.blocks(node, &claims::path(FIRST, "data"))?.len(), OBJECTS, "on {node}");
     }
