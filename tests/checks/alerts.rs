@@ -1,4 +1,4 @@
-//! Tests the chart's alerts and those for the standalone commands with promtool and the cases in `tests/prometheus`. Also checks
+//! Tests the chart's alerts and those in `examples/prometheus` with promtool and the cases in `tests/prometheus`. Also checks
 //! their links, and that the operator writes every label value that the alerts select.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +14,8 @@ use holdfast_tests::chart::{EVERYTHING, SKIP_MISSING_TOOLS, built, of_kind, temp
 use holdfast_tests::markdown::anchors;
 use serde_json::Value;
 
-/// The files with the cases of the chart's rules, and of [`standalone_rules`].
-const CASES: [&[&str]; 2] = [&["alerts.yaml", "storage.yaml"], &["standalone.yaml"]];
+/// The files with the cases of the chart's rules, of [`standalone_rules`] and of [`copy_rules`].
+const CASES: [&[&str]; 3] = [&["alerts.yaml", "storage.yaml"], &["standalone.yaml"], &["off-site-copy.yaml"]];
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(workspace().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -23,6 +23,11 @@ fn read(path: &str) -> String {
 
 fn standalone_rules() -> Value {
     serde_norway::from_str(&read("examples/prometheus/standalone-rules.yaml")).unwrap()
+}
+
+fn copy_rules() -> Value {
+    serde_norway::from_str::<Value>(&read("examples/prometheus/off-site-copy-rules.yaml")).unwrap()["spec"]
+        .take()
 }
 
 /// The rules as the Prometheus Operator extracts them from the PrometheusRule.
@@ -55,7 +60,7 @@ fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
 fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     let Some(rules) = rules() else { return };
     let Some(tool) = built(assets::prometheus("promtool")).unwrap() else { return };
-    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
+    for (rules, files) in [rules, standalone_rules(), copy_rules()].iter().zip(CASES) {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("rules.yaml"), serde_norway::to_string(rules).unwrap()).unwrap();
         promtool(&tool, &["check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"], folder.path());
@@ -94,7 +99,7 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
 #[test]
 fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     let Some(rules) = rules() else { return };
-    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
+    for (rules, files) in [rules, standalone_rules(), copy_rules()].iter().zip(CASES) {
         let mut covered: BTreeMap<String, [bool; 2]> = BTreeMap::new();
         for file in files {
             let cases: Value = serde_norway::from_str(&read(&format!("tests/prometheus/{file}"))).unwrap();
@@ -116,7 +121,7 @@ fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
 fn every_alert_is_in_the_manual_and_links_to_a_section_that_exists() {
     let Some(rules) = rules() else { return };
     let listed = read("docs/src/metrics.md");
-    for rule in [alerts(&rules), alerts(&standalone_rules())].concat() {
+    for rule in [alerts(&rules), alerts(&standalone_rules()), alerts(&copy_rules())].concat() {
         let alert = rule["alert"].as_str().unwrap();
         assert!(listed.contains(&format!("`{alert}`")), "metrics.md lacks {alert}");
         let link = rule["annotations"]["runbook"].as_str().unwrap_or_default();

@@ -31,8 +31,8 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
     assert_eq!(
         sites.count(),
-        4,
-        "apply the new example here; the suite `kubelet_claims` applies claims.yaml"
+        5,
+        "apply the new example here; the suite `kubelet_claims` applies claims.yaml and off-site-copy.yaml"
     );
     bed.kubectl(&["create", "namespace", "examples"]).await?;
 
