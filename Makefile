@@ -195,7 +195,7 @@ soak-waits:
 	tests/suite.sh production_waits
 
 soak-restores:
-	tests/suite.sh restore
+	tests/suite.sh restore kubelet_copies
 
 soak-rolling:
 	tests/suite.sh rolling_rebuild

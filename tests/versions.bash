@@ -21,6 +21,7 @@ conda_etcd=3.4.16
 conda_helm=4.2.0
 conda_garage=2.2.0
 conda_go=1.26
+conda_rclone=1.73.3 # of the image in examples/off-site-copy.yaml
 
 # The commit with which tests/public-api.sh compares the libraries.
 api_baseline=ac180a78

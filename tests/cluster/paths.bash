@@ -5,4 +5,5 @@ source "${BASH_SOURCE[0]%/*}/../versions.bash"
 kubernetes=${HOLDFAST_KUBERNETES:-$oldest_supported_kubernetes}
 assets="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
 conda=$assets/conda-cluster-$kubernetes
+rclone=$assets/conda-rclone-$conda_rclone
 runtime=$assets/container-runtime

@@ -5,7 +5,7 @@
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
 //! on `kn-2` moves to `kn-4` with the single commands, and back with `replace-disk`. Then `kn-3` dies, and its member moves to
-//! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies.
+//! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies, and the site is copied to a second one.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use tokio::sync::Mutex;
 
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 /// The set of volumes that a Node gets when its first ones are kept.
-const SECOND: &str = "second";
+pub const SECOND: &str = "second";
 /// The objects that are written first. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
 /// What the operator and each member request. A Pod without a request has the lowest CPU weight, and on a busy machine, the member
@@ -58,6 +58,7 @@ pub fn suite() -> Suite {
         test!(Soak, a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
         test!(Soak, a_member_whose_node_was_drained_is_held_without_a_reboot),
         test!(Soak, the_member_of_a_dead_node_is_replaced_with_the_single_commands),
+        test!(Ci, the_site_is_copied_to_another_one_and_restored_from_there),
     ])
 }
 
@@ -81,22 +82,8 @@ impl Scenario {
     }
 }
 
-async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
-    let site = Site::on_claims(assets::GARAGE);
-    let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
-    let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
-    let setup = Setup { domain: "k8s.example", has_busybox: false };
-    let nodes = Kubelets::start_with(bed.clone(), &names, &disks, assets::GARAGE, setup).await?;
-    for namespace in [NAMESPACE, &site.namespace] {
-        bed.kubectl(&["create", "namespace", namespace]).await?;
-        bed.kubectl(&["label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted"])
-            .await?;
-    }
-    policies::mutate(&bed, &site.namespace, SANDBOX_IMAGE).await?;
-    // It allows one more Pod, and no further claim.
-    let mut quota = json!({"pods": "4", "persistentvolumeclaims": "6", "requests.storage": "18Gi"});
-    policies::set_quota(&bed, &site.namespace, &quota).await?;
-
+/// Installs the chart, with one replica on `kn-1`.
+pub async fn install_operator(bed: &Bed) -> Result<()> {
     let values = json!({
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
@@ -108,6 +95,26 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let mut install = vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE];
     install.extend(["--values", file.to_str().unwrap(), "--wait", "--timeout", "10m"]);
     bed.helm(&install).await?;
+    Ok(())
+}
+
+async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
+    let site = Site::on_claims(assets::GARAGE);
+    let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
+    let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
+    let setup = Setup { domain: "k8s.example", has_busybox: false, has_rclone: true };
+    let nodes = Kubelets::start_with(bed.clone(), &names, &disks, assets::GARAGE, setup).await?;
+    for namespace in [NAMESPACE, &site.namespace] {
+        bed.kubectl(&["create", "namespace", namespace]).await?;
+        bed.kubectl(&["label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted"])
+            .await?;
+    }
+    policies::mutate(&bed, &site.namespace, SANDBOX_IMAGE).await?;
+    // It allows one more Pod, and no further claim.
+    let mut quota = json!({"pods": "4", "persistentvolumeclaims": "6", "requests.storage": "18Gi"});
+    policies::set_quota(&bed, &site.namespace, &quota).await?;
+
+    install_operator(&bed).await?;
 
     for node in &site.claim_nodes {
         bed.apply(&claims::manifest(node, FIRST)?).await?;
@@ -495,5 +502,21 @@ async fn the_member_of_a_dead_node_is_replaced_with_the_single_commands(bed: Arc
 
     let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.wrong == 0, "{report:?}");
-    scenario.admin.read_back(&scenario.load).await
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_site_is_copied_to_another_one_and_restored_from_there(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    policies::set_quota(&bed, &scenario.admin.site.namespace, &json!({"pods": "4", "limits.memory": "5Gi"}))
+        .await?;
+    // No Job ends beside the injected container.
+    let no_job = json!({"matchExpressions": [{"key": "job-name", "operator": "DoesNotExist"}]});
+    let patch = json!([{"op": "add", "path": "/webhooks/0/objectSelector", "value": no_job}]);
+    scenario
+        .admin
+        .kubectl(&format!("patch mutatingwebhookconfiguration {INJECTED} --type=json --patch {patch}"))
+        .await?;
+    crate::kubelet_copies::short_form(bed).await
 }

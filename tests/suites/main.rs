@@ -21,6 +21,7 @@ mod flux;
 mod gateways;
 mod kubelet;
 mod kubelet_claims;
+mod kubelet_copies;
 mod kubelet_migrate;
 #[cfg(feature = "simulation")]
 mod model;
@@ -84,6 +85,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("ordinary", ordinary::suite()),
         ("writes", writes::suite()),
         ("kubelet", kubelet::suite()),
+        ("kubelet_copies", kubelet_copies::suite()),
         ("agent", agent::suite()),
         ("bed", bed::suite()),
         ("cert_manager", cert_manager::suite()),

@@ -63,6 +63,8 @@ pub struct Setup {
     pub domain: &'static str,
     /// Whether the Nodes have the image of BusyBox.
     pub has_busybox: bool,
+    /// Whether they have an image of rclone.
+    pub has_rclone: bool,
 }
 
 /// The Nodes `kn-1`, `kn-2` and so on.
@@ -83,8 +85,8 @@ impl Kubelets {
         disks: &[(String, u64)],
         garage: &str,
     ) -> Result<Self> {
-        Self::start_with(bed, nodes, disks, garage, Setup { domain: "cluster.local", has_busybox: true })
-            .await
+        let setup = Setup { domain: "cluster.local", has_busybox: true, has_rclone: false };
+        Self::start_with(bed, nodes, disks, garage, setup).await
     }
 
     /// The same for a less usual cluster.
@@ -101,7 +103,8 @@ impl Kubelets {
         images.arg(kubelets.home("images")).arg(bed::beside_the_program("")).arg(assets::garage(garage)?);
         images
             .arg(format!("docker.io/{}", garage_image(garage)))
-            .args(setup.has_busybox.then_some(SHELL_IMAGE));
+            .args(setup.has_busybox.then_some(SHELL_IMAGE))
+            .envs(setup.has_rclone.then_some(("WITH_RCLONE", "1")));
         tools::run(images, "images", &[], None).await?;
         fs::write(kubelets.home("domain"), setup.domain).doing(|| "writing the DNS domain")?;
         for node in nodes {
