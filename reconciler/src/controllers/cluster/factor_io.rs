@@ -59,11 +59,16 @@ pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory:
         }
     }
     if factor::withholds_garage(&cluster, maintenance::subject(&cluster).is_some()) {
-        let what = format!("it is not asked while {}", change.describe());
+        let what = unasked(&change.describe());
         seen.garage =
             Some(std::mem::replace(&mut observation.garage, GarageView::not_observed(NotObserved { what })));
     }
     seen
+}
+
+/// What the conditions name after "no answer from" while Garage's answers are withheld.
+fn unasked(change: &str) -> String {
+    format!("the members, as expected while {change}")
 }
 
 /// The inputs in addition to those of the site's plan.
@@ -243,4 +248,15 @@ async fn publish(
     };
     shared.context.write(&Action::Event(event)).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_silence_of_a_closed_site_is_explained_in_a_whole_sentence() {
+        assert_eq!(
+            format!("no answer from {}", super::unasked("the factor is being raised")),
+            "no answer from the members, as expected while the factor is being raised"
+        );
+    }
 }

@@ -18,6 +18,7 @@ use crate::act::{DEADLINE, FIELD_MANAGER};
 use crate::client::backend::node_of;
 use crate::client::machines::Machines;
 use crate::client::{self, Api, Site};
+use crate::maintenance::hold::HOW_TO_RELEASE;
 use crate::node_names::Places;
 use crate::observe::KubernetesView;
 use crate::replace_disk::{self, Action, Work, trial};
@@ -181,6 +182,7 @@ fn report(cluster: &GarageCluster, condition: Option<&Condition<Reason>>, parts:
     if let Some(hold) = parts.conditions.get_mut(ConditionType::NodeLocalOutOfService.as_str())
         && record.as_ref().is_some_and(has_no_disks)
     {
+        hold.message = hold.message.replace(HOW_TO_RELEASE, "");
         hold.message += ". However, its disks are being replaced: do not remove the annotation, and follow DiskReplaced instead";
     }
     let is_stuck = |it: &&Condition<Reason>| {
@@ -266,4 +268,36 @@ async fn perform(
     shared.context.actions.count(if change == WRITE { "patch" } else { change }, word);
     memory.failure = result.err().map(|error| (change.to_owned(), error.what));
     Ok(memory.failure.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use holdfast_crds::conditions::OutOfServiceReason;
+    use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_hold_does_not_advise_releasing_a_member_without_disks() {
+        let site = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"name": "site-a"}, "spec": {}});
+        let mut cluster: GarageCluster = serde_json::from_value(site).unwrap();
+        let request = format!("site-a-storage-1/{}", "1".repeat(64)).parse().unwrap();
+        let now = Time::new(jiff::Timestamp::UNIX_EPOCH);
+        for (step, is_advised) in [(Step::Verify, true), (Step::SetAside, false), (Step::NewDisks, false)] {
+            let record = Record::new(&cluster, &request, now).at(step, now);
+            cluster.annotations_mut().insert(REPLACE_DISK.to_owned(), record.text());
+            let (kind, mut parts) = (ConditionType::NodeLocalOutOfService, Parts::default());
+            parts.set(
+                kind,
+                Condition::yes(OutOfServiceReason::SafeToService, format!("it is off{HOW_TO_RELEASE}")),
+            );
+            report(&cluster, None, &mut parts);
+            let message = &parts.conditions[kind.as_str()].message;
+            assert_eq!(message.contains("bring the member back"), is_advised, "{message}");
+            assert_eq!(message.contains("follow DiskReplaced"), !is_advised, "{message}");
+        }
+    }
 }

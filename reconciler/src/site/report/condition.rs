@@ -263,7 +263,7 @@ pub(crate) fn waiting(
     if silent && let Err(error) = &input.observation.garage.core {
         problems.push(Problem::new(
             PoolsReason::NotObserved,
-            format!("Garage Admin API did not answer ({})", error.what),
+            format!("Garage Admin API did not answer: no answer from {}", error.what),
         ));
     }
     requeue

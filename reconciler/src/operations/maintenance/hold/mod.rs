@@ -28,6 +28,7 @@ mod unverified;
 
 pub use inputs::MemberPod;
 pub(crate) use inputs::{Annotation, HoldFacts};
+pub(crate) use off::HOW_TO_RELEASE;
 use off::{confirm_end, holding};
 pub use others::Others;
 pub use restore::in_service;
