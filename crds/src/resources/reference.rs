@@ -98,7 +98,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         buckets::CLEANUP_UPLOADS,
         "any value",
-        "GarageBucket. Removes incomplete multipart uploads once. The operator then removes the annotation.",
+        "GarageBucket. Removes incomplete multipart uploads once, when every member is up and has caught up. The operator then removes the annotation.",
     ),
     (
         buckets::CLEANUP_OLDER_THAN,

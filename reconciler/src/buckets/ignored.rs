@@ -13,7 +13,12 @@ fn condition(object: &Object, more: impl IntoIterator<Item = String>) -> Option<
     (!all.is_empty()).then(|| Condition::yes(IgnoredReason::NoEffect, all.join(". ")).written())
 }
 
-pub(crate) fn of_bucket(bucket: &GarageBucket, addresses: &Addresses) -> Option<Condition> {
+/// `staleness` is why a requested cleanup of uploads waits.
+pub(crate) fn of_bucket(
+    bucket: &GarageBucket,
+    addresses: &Addresses,
+    staleness: Option<&str>,
+) -> Option<Condition> {
     let object = Object::Bucket(bucket.clone().into());
     let unsupported = object.warnings().into_iter().filter(|(field, _)| *field != "clusterRef");
     let is_website = bucket.spec.website.as_ref().is_some_and(|website| website.enabled == Some(true));
@@ -23,7 +28,13 @@ pub(crate) fn of_bucket(bucket: &GarageBucket, addresses: &Addresses) -> Option<
             bucket.cluster()
         )
     });
-    condition(&object, unsupported.map(|(_, warning)| warning.to_owned()).chain(unserved))
+    let waiting = staleness.map(|why| {
+        format!(
+            "cleanup-mpu has no effect yet, because {why}, and a cleanup could then delete completed objects; it runs \
+             automatically once every node is up and has caught up"
+        )
+    });
+    condition(&object, unsupported.map(|(_, warning)| warning.to_owned()).chain(unserved).chain(waiting))
 }
 
 pub(crate) fn of_key(

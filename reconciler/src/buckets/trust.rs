@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::disruption::DisruptionPhase;
 use holdfast_crds::status::ServicePhase;
 use holdfast_crds::v1beta2::GarageCluster;
 
@@ -43,4 +44,11 @@ pub(crate) fn doubt(cluster: &GarageCluster, health: &Health) -> Option<&'static
     } else {
         None
     }
+}
+
+/// B29: why a member may take a completed upload for an unfinished one.
+pub(crate) fn staleness(cluster: &GarageCluster, health: &Health) -> Option<&'static str> {
+    let catch_up = cluster.status.as_ref().and_then(|status| status.disruption.as_ref());
+    let is_behind = catch_up.is_some_and(|it| it.phase < DisruptionPhase::Fetching);
+    doubt(cluster, health).or(is_behind.then_some("a storage node may have missed writes"))
 }

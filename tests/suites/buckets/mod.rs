@@ -260,8 +260,13 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
             json!({"spec": spec, "metadata": {"annotations": {"garage.rajsingh.info/cleanup-mpu": "now"}}}),
         )
         .await?;
-    let stored = world.ready(BUCKET, "site").await?;
-    assert!(stored["metadata"]["annotations"].get("garage.rajsingh.info/cleanup-mpu").is_none());
+    world.ready(BUCKET, "site").await?;
+    // The cleanup waits until the members have compared their tables.
+    world
+        .until(BUCKET, "site", |it| {
+            it["metadata"]["annotations"]["garage.rajsingh.info/cleanup-mpu"].is_null()
+        })
+        .await?;
     let info = world.admin_get(&format!("GetBucketInfo?id={site}")).await?;
     assert_eq!(
         json!([info["websiteAccess"], info["quotas"]["maxSize"], info["globalAliases"]]),

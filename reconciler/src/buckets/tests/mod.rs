@@ -258,6 +258,36 @@ fn a_missing_entry_is_doubted_on_a_cluster_that_is_not_whole() {
     );
 }
 
+#[test]
+fn uploads_are_not_cleaned_up_while_a_member_may_have_stale_tables() {
+    for (phase, storage_nodes_up, waits) in [
+        (Some("Away"), 3, true),
+        (Some("Hashing"), 3, true),
+        (Some("Comparing"), 3, true),
+        // The blocks of an unfinished upload can keep a site in this phase.
+        (Some("Fetching"), 3, false),
+        (Some("CaughtUp"), 3, false),
+        (Some("CaughtUp"), 2, true),
+        // A handle, or a site whose writes need every node.
+        (None, 3, false),
+        (None, 2, true),
+    ] {
+        let health = Health {
+            status: "healthy".to_owned(),
+            known_nodes: 3,
+            connected_nodes: 3,
+            storage_nodes: 3,
+            storage_nodes_up,
+            partitions: 256,
+            partitions_quorum: 256,
+            partitions_all_ok: 256,
+        };
+        let status = json!({"disruption": phase.map(|phase| json!({"phase": phase}))});
+        let why = trust::staleness(&object("garage", json!({}), status), &health);
+        assert_eq!(why.is_some(), waits, "{phase:?} with {storage_nodes_up} nodes");
+    }
+}
+
 fn from<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
 }

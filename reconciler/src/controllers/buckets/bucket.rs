@@ -17,12 +17,15 @@ use crate::buckets::adoption::{Basis, Found};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Unstored};
 use crate::buckets::pace::{self, Need};
-use crate::buckets::{Failure, bucket, condition, handover, ignored, import};
+use crate::buckets::{Failure, bucket, condition, handover, ignored, import, trust};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{BucketInfo, Call, Reply};
 
 /// Conditions that only another operator keeps up to date.
 const LEFT_BEHIND: [&str; 3] = ["BucketLookupStuck", "BucketMetadataDegraded", "WebsiteExposed"];
+
+/// How often a cleanup that has to wait is considered again.
+const CLEANUP_RETRY: Duration = Duration::from_secs(30);
 
 impl Managed for GarageBucket {
     type Status = GarageBucketStatus;
@@ -104,7 +107,7 @@ impl Managed for GarageBucket {
                 result => result?,
             }
         }
-        remove_uploads(run, &connection, &info.id).await?;
+        let staleness = remove_uploads(run, &connection, &info.id).await?;
 
         let info = run
             .session
@@ -117,7 +120,7 @@ impl Managed for GarageBucket {
         observe(run, &connection, &info).await;
         let lifecycle = lifecycle_condition(&run.object, &info);
         run.set(ConditionType::LifecycleConfigured, lifecycle);
-        let ignored = ignored::of_bucket(&run.object, &connection.addresses);
+        let ignored = ignored::of_bucket(&run.object, &connection.addresses, staleness);
         run.announce(ConditionType::RequestIgnored, ignored, true).await;
         if let Some(failure) = plan.failure {
             return Err(failure);
@@ -173,9 +176,9 @@ impl Managed for GarageBucket {
         let connection = run.session.connect().await?;
         let mut seen = Vec::new();
         if let Some(id) = &recorded {
-            let ignored = ignored::of_bucket(&run.object, &connection.addresses);
+            let staleness = remove_uploads(run, &connection, id).await?;
+            let ignored = ignored::of_bucket(&run.object, &connection.addresses, staleness);
             run.announce(ConditionType::RequestIgnored, ignored, true).await;
-            remove_uploads(run, &connection, id).await?;
             seen = run.session.bucket_everywhere(&connection, id).await?;
             if seen.is_empty() {
                 run.session.confirm_missing(&connection, "bucket", id)?;
@@ -245,17 +248,21 @@ async fn observe(run: &mut Run<'_, GarageBucket>, connection: &Connection, info:
     }
 }
 
-/// Removes old incomplete uploads if an annotation asks for that.
+/// Removes old incomplete uploads if an annotation asks for that. Returns why that has to wait, if it does.
 async fn remove_uploads(
     run: &mut Run<'_, GarageBucket>,
     connection: &Connection,
     id: &str,
-) -> Result<(), Failure> {
-    let Some(cleanup) = bucket::cleanup(&run.object, id) else { return Ok(()) };
+) -> Result<Option<&'static str>, Failure> {
+    let Some(cleanup) = bucket::cleanup(&run.object, id) else { return Ok(None) };
+    if let Some(why) = trust::staleness(&connection.target, &connection.health) {
+        run.again_within(CLEANUP_RETRY);
+        return Ok(Some(why));
+    }
     run.session.change(connection, &cleanup).await?;
     run.patch_metadata(json!({"annotations": {CLEANUP_UPLOADS: null, CLEANUP_OLDER_THAN: null}})).await?;
     run.event(false, "UploadsRemoved", "Removed the old incomplete multipart uploads").await;
-    Ok(())
+    Ok(None)
 }
 
 /// Continues with the bucket of a deleted GarageBucket, if the new one asks for it (B14).
