@@ -5,10 +5,12 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use clap::Args;
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
 
 use super::members::{self, Chosen, GARAGE};
 use crate::cli::Target;
 use crate::cluster::{Cluster, Site};
+use crate::verdict::condition;
 use crate::{Failure, code};
 
 /// The subcommands of Garage that open the metadata database themselves, instead of calling the running process.
@@ -39,8 +41,23 @@ pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Resul
             ),
         ));
     }
-    let (_, chosen) = choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
+    let (site, chosen) = choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
+    let replicated = condition(&site.cluster, ConditionType::FullyReplicated);
+    if replicated.is_some_and(|it| may_delete_needed_blocks(&arguments.words, &it.reason)) {
+        return Err(Failure::with(
+            code::ACT,
+            "`garage repair blocks` was not run: metadata may be lost, and the repair would delete every block that the remaining \
+             metadata does not reference. See 'Metadata may be lost' in the manual",
+        ));
+    }
     Err(not_started(&command(target, api.namespace(), &chosen.pod).args(&arguments.words).exec()))
+}
+
+/// Whether the command is a blocks repair that a proof would not launch. `reason` is that of `FullyReplicated`.
+fn may_delete_needed_blocks(words: &[OsString], reason: &str) -> bool {
+    reason == FullyReplicatedReason::MetadataMayBeLost.as_str()
+        && subcommand(words).is_some_and(|word| word == "repair")
+        && words.iter().any(|word| word == "blocks")
 }
 
 /// Chooses the member, and names it on standard error, because some commands apply only to that node.
@@ -110,6 +127,20 @@ mod tests {
         ] {
             let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
             assert_eq!(subcommand(&words), expected.map(OsStr::new), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_blocks_repair_is_refused_while_metadata_may_be_lost() {
+        for (line, reason, is_refused) in [
+            ("repair --yes blocks", "MetadataMayBeLost", true),
+            ("-c /etc/garage.toml repair -a --yes blocks", "MetadataMayBeLost", true),
+            ("repair --yes tables", "MetadataMayBeLost", false),
+            ("bucket info blocks", "MetadataMayBeLost", false),
+            ("repair --yes blocks", "Verified", false),
+        ] {
+            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(may_delete_needed_blocks(&words, reason), is_refused, "{line} with {reason}");
         }
     }
 
