@@ -7,7 +7,7 @@ use serde_json::Value;
 
 #[test]
 fn the_application_names_the_chart_and_values_that_it_accepts() {
-    let page = std::fs::read_to_string(super::root().join("docs/src/argo-cd.md")).unwrap();
+    let page = std::fs::read_to_string(super::root().join("docs/src/gitops.md")).unwrap();
     let manifest = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let application: Value = serde_norway::from_str(manifest).unwrap();
     let source = &application["spec"]["source"];
@@ -23,7 +23,7 @@ fn the_application_names_the_chart_and_values_that_it_accepts() {
 #[test]
 #[ignore = "ci: it needs Lua"]
 fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
-    let page = std::fs::read_to_string(super::root().join("docs/src/wait.md")).unwrap();
+    let page = std::fs::read_to_string(super::root().join("docs/src/gitops.md")).unwrap();
     let check = page.split("```lua\n").nth(1).unwrap().split("```").next().unwrap();
     let site = |token: &str, generation: u8, status: &str, reason: &str| {
         format!(

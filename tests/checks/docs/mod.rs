@@ -94,6 +94,25 @@ fn every_page_is_in_the_table_of_contents_once() {
     }
 }
 
+/// A message has no link, so a reader searches the manual for the title that it quotes.
+#[test]
+fn every_section_that_a_message_names_is_in_the_manual() {
+    let mut files = rules::Files::new();
+    rules::read(&root(), "", &mut files);
+    let manual: String = pages().iter().map(|page| std::fs::read_to_string(page).unwrap()).collect();
+    let headings = anchors(&manual.replace("# Runbook: ", "# "));
+    let quoted = rules::regex(r"'([A-Z][^'\n]+)' in the (manual|troubleshooting guide)");
+    let mut seen = 0;
+    for (path, text) in &files {
+        let joined: String = text.split("\\\n").map(str::trim_start).collect();
+        for title in quoted.captures_iter(&joined) {
+            seen += 1;
+            assert!(anchors(&format!("# {}", &title[1])).is_subset(&headings), "{path}: {}", &title[0]);
+        }
+    }
+    assert!(seen > 40, "{seen}");
+}
+
 /// Anyone could register these names, and would then choose what users install.
 #[test]
 fn nothing_sends_a_user_to_an_address_that_the_project_does_not_control() {

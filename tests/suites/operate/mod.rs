@@ -261,7 +261,7 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
 
 /// As a user with no more than the role that the manual gives.
 async fn the_plugin_gives_no_answer_while_the_operator_is_stopped(bed: Arc<Bed>) -> TestResult {
-    let page = std::fs::read_to_string(workspace().join("docs/src/wait.md"))?;
+    let page = std::fs::read_to_string(workspace().join("docs/src/plugin.md"))?;
     bed.apply(page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap()).await?;
     let kubeconfig = bed.root.join("pipeline.kubeconfig").display().to_string();
     bed.shell(&format!(
