@@ -90,6 +90,13 @@ pub struct NotObserved {
     pub what: String,
 }
 
+impl NotObserved {
+    /// The cause as a whole sentence.
+    pub(crate) fn describe(&self) -> String {
+        format!("Garage cannot be observed: no answer from {}", self.what)
+    }
+}
+
 /// Health, status, layout and history as one endpoint sees them.
 #[derive(Debug, Clone)]
 pub struct Core {

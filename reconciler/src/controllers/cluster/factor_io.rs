@@ -59,16 +59,15 @@ pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory:
         }
     }
     if factor::withholds_garage(&cluster, maintenance::subject(&cluster).is_some()) {
-        let what = unasked(&change.describe());
-        seen.garage =
-            Some(std::mem::replace(&mut observation.garage, GarageView::not_observed(NotObserved { what })));
+        let withheld = GarageView::not_observed(unasked(&change.describe()));
+        seen.garage = Some(std::mem::replace(&mut observation.garage, withheld));
     }
     seen
 }
 
-/// What the conditions name after "no answer from" while Garage's answers are withheld.
-fn unasked(change: &str) -> String {
-    format!("the members, as expected while {change}")
+/// What the conditions report while Garage's answers are withheld.
+fn unasked(change: &str) -> NotObserved {
+    NotObserved { what: format!("the members, as expected while {change}") }
 }
 
 /// The inputs in addition to those of the site's plan.
@@ -255,8 +254,8 @@ mod tests {
     #[test]
     fn the_silence_of_a_closed_site_is_explained_in_a_whole_sentence() {
         assert_eq!(
-            format!("no answer from {}", super::unasked("the factor is being raised")),
-            "no answer from the members, as expected while the factor is being raised"
+            super::unasked("the factor is being raised").describe(),
+            "Garage cannot be observed: no answer from the members, as expected while the factor is being raised"
         );
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn of_hold(
         free: conflicts::conflicting(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
         observed: match &garage.core {
             Ok(_) => Ok(()),
-            Err(why) => Err(format!("Garage Admin API did not answer ({})", why.what)),
+            Err(why) => Err(why.describe()),
         },
         health: unasked(),
         layout: unasked(),

@@ -158,9 +158,7 @@ fn advance(facts: &Facts<'_>, removal: &Removal) -> Result<RemovalStep, Waits> {
     }
     facts.free.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
     let core = facts.garage.core.as_ref();
-    let core = core.map_err(|why| {
-        (Reason::NotObserved, format!("the Garage Admin API did not answer ({})", why.what))
-    })?;
+    let core = core.map_err(|why| (Reason::NotObserved, why.describe()))?;
     if let Some(seen) = removal.layout_version.filter(|seen| core.layout.version < *seen) {
         return Err((Reason::NotObserved, format!("no node that answered has layout version {seen} yet")));
     }

@@ -261,10 +261,7 @@ pub(crate) fn waiting(
         }
     }
     if silent && let Err(error) = &input.observation.garage.core {
-        problems.push(Problem::new(
-            PoolsReason::NotObserved,
-            format!("Garage Admin API did not answer: no answer from {}", error.what),
-        ));
+        problems.push(Problem::new(PoolsReason::NotObserved, error.describe()));
     }
     requeue
 }

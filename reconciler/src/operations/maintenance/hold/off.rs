@@ -170,7 +170,7 @@ fn off(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
             Reason::QuorumLost,
             format!(
                 "do not touch the disk of {}, because the site may need it: {} is out of service and \
-                 {why}. Fix the other members, or remove the annotation to bring this one back",
+                 {why}. If that lasts, fix the other members, or remove the annotation to bring this one back",
                 facts.member, facts.member
             ),
         );

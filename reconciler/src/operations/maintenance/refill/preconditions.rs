@@ -58,10 +58,7 @@ pub(super) fn check(
     let core = match &facts.garage.core {
         Ok(core) => core,
         Err(why) => {
-            return Err((
-                Reason::WaitingForQuorum,
-                format!("Garage Admin API did not answer ({})", why.what),
-            ));
+            return Err((Reason::WaitingForQuorum, why.describe()));
         }
     };
     if let Some(Err(why)) = &facts.successor {
