@@ -24,4 +24,4 @@ conda_go=1.26
 conda_rclone=1.73.3 # of the image in examples/off-site-copy.yaml
 
 # The commit with which tests/public-api.sh compares the libraries.
-api_baseline=ac180a78
+api_baseline=8a62d764

@@ -31,7 +31,7 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
     assert_eq!(
         sites.count(),
-        5,
+        6,
         "apply the new example here; the suite `kubelet_claims` applies claims.yaml and off-site-copy.yaml"
     );
     bed.kubectl(&["create", "namespace", "examples"]).await?;
@@ -44,11 +44,13 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
         })
         .await?;
 
-    // The suite `federation_turns` runs such sites. This one would call the addresses of the example, so it is not stored.
-    let federation = std::fs::read_to_string(workspace().join("examples/federation.yaml"))?;
-    let federation = federation.replace("namespace: objects", "namespace: examples");
-    let dry_run = ["apply", "--server-side", "--dry-run=server", "-f", "-"];
-    assert_eq!(bed.kubectl_with_warnings(&dry_run, Some(&federation)).await?.1, "");
+    // The suites `federation_turns` and `replace_disk` run such sites. These would call the addresses of the examples, so they are not stored.
+    for file in ["federation.yaml", "edge-gateway.yaml"] {
+        let text = std::fs::read_to_string(workspace().join("examples").join(file))?;
+        let text = text.replace("namespace: objects", "namespace: examples");
+        let dry_run = ["apply", "--server-side", "--dry-run=server", "-f", "-"];
+        assert_eq!(bed.kubectl_with_warnings(&dry_run, Some(&text)).await?.1, "", "{file}");
+    }
 
     let pool = Pool::new("fast", &["kn-11", "kn-12", "kn-13"]);
     for node in &pool.nodes {
