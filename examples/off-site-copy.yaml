@@ -56,7 +56,7 @@ spec:
               image: docker.io/rclone/rclone:1.73.3
               command: [sh, /scripts/run.sh]
               workingDir: /tmp
-              # You can add rclone's own variables, such as RCLONE_BWLIMIT.
+              # You can add rclone's own variables, such as RCLONE_BWLIMIT, but no filters.
               env:
                 # The share of a bucket's copy that one run may delete or overwrite.
                 - {name: MAX_PERCENT, value: "20"}
@@ -68,6 +68,10 @@ spec:
                 - {name: SAMPLE_SIZE, value: "10"}
                 # How many keys that rclone cannot copy a bucket may have.
                 - {name: MAX_SKIPPED, value: "0"}
+                # Buckets that are not copied, such as "cache drill".
+                - {name: SKIP_BUCKETS, value: ""}
+                # Three quarters of the memory limit below. A run needs about 1.5 KiB for each key of the largest directory.
+                - {name: GOMEMLIMIT, value: 768MiB}
                 # With "false", it copies even if metadata may be lost. A GarageCluster with connectTo needs that.
                 - {name: CHECK_SITE, value: "true"}
                 - {name: SITE, value: site-a}
@@ -212,20 +216,12 @@ data:
     export RUN
     failed='' ending=refuse
     while IFS= read -r bucket <&3; do
+      case " $SKIP_BUCKETS " in *" $bucket "*) echo "$bucket: not copied, because SKIP_BUCKETS names it."; continue ;; esac
       sh /scripts/bucket.sh "$bucket" || { [ $? = 3 ] || ending=fail; failed="$failed $bucket"; }
     done 3<all-buckets
     [ -z "$failed" ] || $ending "Run $RUN failed for:$failed. See the messages above. Nothing was pruned."
 
-    # The lists go first, so that every run that is still listed can be restored.
-    oldest=$(date -u -d "@$(($(date +%s) - KEEP_DAYS * 86400))" +%Y%m%dT%H%M%SZ)
-    for area in runs kept; do
-      directories "copy:$area" | match -xE '[0-9]{8}T[0-9]{6}Z' | awk -v oldest="$oldest" '$0 < oldest' >expired
-      while read -r old <&3; do
-        rclone delete "copy:$area/$old"
-        rclone rmdirs "copy:$area/$old"
-        echo "Pruned $area/$old."
-      done 3<expired
-    done
+    sh /scripts/prune.sh
     echo "Run $RUN succeeded."
 
   bucket.sh: |
@@ -298,6 +294,26 @@ data:
     [ "$(wc -l <skipped)" -le "$MAX_SKIPPED" ] ||
       refuse "$bucket: rclone cannot copy $(wc -l <skipped) of its keys, and MAX_SKIPPED is $MAX_SKIPPED. Rename them, or raise that limit."
 
+  prune.sh: |
+    # Removes what is older than KEEP_DAYS. The lists go first, so that every run that is still listed can be restored.
+    . /scripts/common.sh
+    oldest=$(date -u -d "@$(($(date +%s) - KEEP_DAYS * 86400))" +%Y%m%dT%H%M%SZ)
+    expired() { match -xE "[0-9]{8}T[0-9]{6}Z$1" | awk -F/ -v oldest="$oldest" '$1 < oldest'; }
+    list -R --max-depth 2 --dirs-only copy:kept | expired '/[^/]+/' | sed 's|$|kept|' >old
+    keys copy:runs | expired '/[^/]+' | sed 's|$|/list|' >>old
+    # The last old list of a bucket stays, unless it needs versions that expire now. After a long gap, it is the only earlier state.
+    sort old | awk -F/ '{ if (last[$2] != "") print last[$2]; last[$2] = $3 == "list" ? $1 "/" $2 : "" }' >old-lists
+    if [ -s old-lists ]; then
+      rclone delete copy:runs --files-from-raw old-lists
+      rclone rmdirs copy:runs --leave-root
+    fi
+    directories copy:kept | expired '' >old-runs
+    while read -r old <&3; do
+      rclone delete "copy:kept/$old"
+      rclone rmdirs "copy:kept/$old"
+      echo "Pruned kept/$old."
+    done 3<old-runs
+
   site.sh: |
     # Succeeds only if a running operator reports no doubt about the site's metadata.
     . /scripts/common.sh
@@ -366,6 +382,7 @@ data:
     ACCEPT=$(set +u; echo "$ACCEPT")
     export ACCEPT
     setting ACCEPT "($name *)*" "names of buckets, separated by spaces"
+    setting SKIP_BUCKETS "($name *)*" "nothing, or to names of buckets, separated by spaces"
     setting MAX_PERCENT "$percent" "a whole number from 0 to 100"
     setting MAX_PERCENT_BY_BUCKET "($name=$percent( +$name=$percent)*)?" "nothing, or to a list such as 'logs=60 state=100'"
     setting KEEP_DAYS '[1-9][0-9]{0,3}' "a whole number from 1 to 9999"
@@ -400,6 +417,8 @@ data:
       *) false ;;
     esac || refuse "The remote of [copy] is '$target', which is not a destination such as destination:BUCKET/DIRECTORY. $fix"
     export RCLONE_METADATA=true RCLONE_NO_UNICODE_NORMALIZATION=true RCLONE_CRYPT_STRICT_NAMES=true RCLONE_CACHE_DIR=/tmp/cache
+    # In a larger directory, rclone sorts on disk, and then takes unchanged objects for changed ones.
+    export RCLONE_LIST_CUTOFF=1000000000
 
   common.sh: |
     set -euf -o pipefail

@@ -171,7 +171,12 @@ async fn an_emptied_or_overwritten_bucket_is_refused_twice_and_copied_once_it_is
         it.run(&settings, REFUSED, "11 of 11 keys").await?;
     }
     assert_eq!(it.stored().await?, before);
+    it.restore("One bucket", 0, &[]).await?;
+    it.expect(BUCKET, &original).await?;
 
+    for key in original.keys() {
+        it.put(key, 3).await?;
+    }
     it.shell(&manual("When a run fails", 0)).await?;
     it.ends("accepted-copy", SUCCEEDED, "11 deleted or overwritten").await?;
     for key in &KEYS[..3] {
@@ -264,6 +269,7 @@ async fn a_new_bucket_is_copied_and_a_vanished_one_is_refused(_: Arc<Bed>) -> Te
     for number in 0..1100 {
         it.client.put(&format!("added/{number}"), "text".into()).await?;
     }
+    it.run(&[("SKIP_BUCKETS", "other added")], SUCCEEDED, "added: not copied").await?;
     it.run(&[], SUCCEEDED, "added: 1100 new").await?;
 
     it.rclone("delete site:added").await?;
@@ -278,18 +284,21 @@ async fn a_new_bucket_is_copied_and_a_vanished_one_is_refused(_: Arc<Bed>) -> Te
 
 async fn a_damaged_copy_fails_every_run_and_only_a_successful_run_prunes(_: Arc<Bed>) -> TestResult {
     let it = resume().await?;
-    let [expired, recent] = [31, 29].map(|days| {
+    let runs = [32, 31, 29].map(|days| {
         (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days))
             .strftime("%Y%m%dT%H%M%SZ")
             .to_string()
     });
-    for run in [&expired, &recent] {
+    // The list of this bucket needs versions that expire.
+    it.rclone(&format!("touch copy:runs/{}/gone", runs[0])).await?;
+    it.rclone(&format!("touch copy:kept/{}/gone/old", runs[1])).await?;
+    for run in &runs {
         it.rclone(&format!("touch copy:kept/{run}/documents/old")).await?;
         it.rclone(&format!("touch copy:runs/{run}/documents")).await?;
     }
-    let left = async || -> Result<[usize; 2]> {
+    let left = async || -> Result<[usize; 3]> {
         let files = it.rclone("lsf -R --files-only copy:").await?;
-        Ok([&expired, &recent].map(|run| files.matches(run.as_str()).count()))
+        Ok(runs.each_ref().map(|run| files.matches(run.as_str()).count()))
     };
 
     // Other bytes, with the same size and time.
@@ -299,10 +308,10 @@ async fn a_damaged_copy_fails_every_run_and_only_a_successful_run_prunes(_: Arc<
     for size in ["100", "1"] {
         it.run(&[("SAMPLE_SIZE", size)], REFUSED, "documents: damaged: small").await?;
     }
-    assert_eq!(left().await?, [2, 2]);
+    assert_eq!(left().await?, [3, 3, 2]);
     it.rclone("deletefile copy:current/documents/small").await?;
     it.run(&[], SUCCEEDED, "documents: 1 new").await?;
-    assert_eq!(left().await?, [0, 2]);
+    assert_eq!(left().await?, [0, 1, 2], "of what has expired, only the last list of documents stays");
     hand_on(it).await
 }
 
