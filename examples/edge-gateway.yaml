@@ -32,3 +32,9 @@ spec:
     metadata:
       size: 1Gi
       storageClassName: local
+    # These settings meet the Pod Security level restricted.
+    securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+    containerSecurityContext:
+      allowPrivilegeEscalation: false
+      capabilities: {drop: [ALL]}
+      seccompProfile: {type: RuntimeDefault}
