@@ -2,6 +2,7 @@
 //! of contents.
 
 mod argo;
+mod flux;
 mod procedures;
 mod reasons;
 pub mod rules;
