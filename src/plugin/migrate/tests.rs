@@ -597,12 +597,19 @@ fn the_way_back_removes_conditions_and_requests_between_the_two_operators() {
 fn the_way_back_removes_only_the_finalizer_of_this_operator() {
     assert!(!checked_back(|_| ()).1.contains("finalizers"));
     let (_, text) = checked_back(|it| {
-        it.clusters[0]["metadata"]["finalizers"] =
-            json!(["example.org/other", "garage.rajsingh.info/delete-claims"]);
+        it.clusters[0]["metadata"]["finalizers"] = json!([
+            "garage.rajsingh.info/gateways",
+            "example.org/other",
+            "garage.rajsingh.info/delete-claims"
+        ]);
     });
     assert_in_order(
         &text,
-        &["helm uninstall", r#"{"op":"remove","path":"/metadata/finalizers/1"}"#, "helm upgrade"],
+        &[
+            "helm uninstall",
+            r#"{"op":"replace","path":"/metadata/finalizers","value":["example.org/other"]}"#,
+            "helm upgrade",
+        ],
     );
 }
 
