@@ -59,7 +59,6 @@ fn workload(name: &str) -> Result<[Value; 3]> {
 /// The same object for `door`.
 fn of_door(object: &Value) -> Value {
     let names = [
-        "garage-rpc-secret",
         "garage-credentials",
         "garage-config-f",
         "garage-config\"",
@@ -68,8 +67,9 @@ fn of_door(object: &Value) -> Value {
         "/instance\":\"garage",
         "/cluster\":\"garage",
     ];
-    let text =
-        names.iter().fold(object.to_string(), |text, it| text.replace(it, &it.replace("garage", "door")));
+    // Its RPC secret is the copy of a referenced one.
+    let text = object.to_string().replace("garage-rpc-secret", "door-rpc-secret-snapshot");
+    let text = names.iter().fold(text, |text, it| text.replace(it, &it.replace("garage", "door")));
     let mut object: Value = serde_json::from_str(&text).unwrap();
     for pointer in ["/metadata/name", "/metadata/ownerReferences/0/name"] {
         if let Some(name) = object.pointer_mut(pointer).filter(|it| **it == "garage") {
