@@ -1,13 +1,15 @@
-//! The Pod that Kubernetes would create next for a running member, to ask the API server about it (N159).
+//! The Pod that Kubernetes would create next for a running member or gateway, to ask the API server about it (N159).
 
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, Volume};
+use k8s_openapi::api::apps::v1::StatefulSetSpec;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
 use kube::ResourceExt as _;
 
 use super::scope::Scope;
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::is_of_gateway;
 use crate::site::pods;
 
 /// The labels that a StatefulSet or a DaemonSet adds to those of its template.
@@ -30,17 +32,32 @@ pub(super) fn key(member: &MemberName) -> String {
     format!("Next/{}", Scope::of(member))
 }
 
-/// One succession for each workload with a running member, by its key.
+/// The same for the gateway that runs in this Pod.
+pub(crate) fn gateway_key(pod: &str) -> String {
+    format!("NextGateway/{pod}")
+}
+
+/// One succession for each workload with a running member, and for each gateway, by its key.
 pub(crate) fn successions(view: &KubernetesView) -> BTreeMap<String, Succession<'_>> {
+    let set = |name: &str| view.stateful_sets.get(name)?.spec.as_ref();
+    let workload = |pod: &Pod| {
+        if is_of_gateway(&pod.metadata) {
+            let name = pod.name_any();
+            let set = set(name.rsplit_once('-')?.0)?;
+            return Some((gateway_key(&name), &set.template, Some(set)));
+        }
+        let member = pods::member_of(pod)?;
+        Some((key(&member), Scope::of(&member).whole_template(view)?, member.garage_node().and_then(set)))
+    };
     let mut all = BTreeMap::new();
-    let running = view
+    for running in view
         .pods
         .iter()
-        .filter(|pod| pod.metadata.deletion_timestamp.is_none() && pods::ran_on(pod).is_some());
-    for (member, running) in running.filter_map(|pod| Some((pods::member_of(pod)?, pod))) {
-        let key = key(&member);
-        if !all.contains_key(&key)
-            && let Some(next) = successor(view, &member, running)
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none() && pods::ran_on(pod).is_some())
+    {
+        if let Some((key, template, set)) = workload(running)
+            && !all.contains_key(&key)
+            && let Some(next) = successor(template.clone(), set, running)
         {
             all.insert(key, Succession { running, next });
         }
@@ -48,8 +65,7 @@ pub(crate) fn successions(view: &KubernetesView) -> BTreeMap<String, Succession<
     all
 }
 
-fn successor(view: &KubernetesView, member: &MemberName, running: &Pod) -> Option<Pod> {
-    let template = Scope::of(member).whole_template(view)?.clone();
+fn successor(template: PodTemplateSpec, set: Option<&StatefulSetSpec>, running: &Pod) -> Option<Pod> {
     let (mut metadata, mut spec) = (template.metadata.unwrap_or_default(), template.spec?);
     let name = running.name_any();
     let added = running.labels().iter().filter(|(key, _)| OF_THE_CONTROLLER.contains(&key.as_str()));
@@ -57,7 +73,7 @@ fn successor(view: &KubernetesView, member: &MemberName, running: &Pod) -> Optio
     metadata.owner_references.clone_from(&running.metadata.owner_references);
     // Setting it can need a permission on the owner.
     metadata.owner_references.iter_mut().flatten().for_each(|owner| owner.block_owner_deletion = None);
-    if let Some(set) = member.garage_node().and_then(|name| view.stateful_sets.get(name)?.spec.as_ref()) {
+    if let Some(set) = set {
         spec.hostname = Some(name.clone());
         spec.subdomain.clone_from(&set.service_name);
         let volumes = spec.volumes.get_or_insert_default();

@@ -91,7 +91,10 @@ pub(super) fn endpoint_client(
         .map_err(|error| format!("spec.connectTo.adminApiEndpoint is invalid: {error}"))?;
     let token = secret.and_then(|it| entry(it, &source.key));
     let token = token.ok_or_else(|| {
-        format!("Secret {} has no entry {} with the admin token; create it", source.name, source.key)
+        format!(
+            "Secret {} is missing or has no entry {} with the admin token; create it",
+            source.name, source.key
+        )
     })?;
     let http = match secret.and_then(|it| entry(it, CA_ENTRY)) {
         Some(pem) => (context.http.with_ca(pem.as_bytes()))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use holdfast_tests::bed::Bed;
 use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::yaml;
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
@@ -98,10 +99,15 @@ pub async fn gateways_roll_out_survive_a_prune_and_can_be_written_by_hand(bed: A
     scale(&admin, 2).await?;
     let ids = serving(&admin, 2).await?;
     let (clients, before) = (Clients::start(&admin, SERVICE, &store).await?, site.gateways(&bed).await?);
-    admin.edit(json!({"gateway": {"env": [{"name": "CHANGED", "value": "1"}]}})).await?;
+    admin.edit(json!({"gateway": {"priorityClassName": "mistyped"}})).await?;
+    says(&admin, "ConfigurationInvalid", "would refuse the next Pod").await?;
+    admin
+        .edit(json!({"gateway": {"priorityClassName": null, "env": [{"name": "CHANGED", "value": "1"}]}}))
+        .await?;
     assert_eq!(serving(&admin, 2).await?, ids);
     assert!(site.gateways(&bed).await?.iter().all(|now| before.iter().all(|it| it.uid != now.uid)));
     clients.finish().await?;
+    the_budget_works_without_the_operator(&admin).await?;
 
     let mut cluster = site.garage_cluster();
     cluster["spec"] = site.get(&bed.client).await?.data["spec"].take();
@@ -124,6 +130,28 @@ pub async fn gateways_roll_out_survive_a_prune_and_can_be_written_by_hand(bed: A
     admin.kubectl("delete garagenode door --timeout=10m").await?;
     assert!(roles(site, &site.members(&bed).await?[0]).await?.is_empty());
     Ok(())
+}
+
+async fn the_budget_works_without_the_operator(admin: &Admin) -> Result<()> {
+    let Admin { bed, site } = admin;
+    let budget_has = async |field: &str| {
+        let wait = format!("wait pdb/{SERVICE} --for=jsonpath={{.status.{field}}}=1");
+        eventually(field, async || admin.kubectl(&wait).await).await
+    };
+    admin.edit(json!({"gateway": {"podDisruptionBudget": {"enabled": true}}})).await?;
+    budget_has("disruptionsAllowed").await?;
+    let operator = format!("kubectl -n {NAMESPACE}");
+    let scale = format!("{operator} scale deployment garage-holdfast --replicas");
+    bed.shell(&format!("{scale}=0 && {operator} delete pods --all --ignore-not-found")).await?;
+    admin.kubectl("delete pod site-a-gateway-1-0").await?;
+    eventually("a new Pod", async || {
+        admin.kubectl("wait pod/site-a-gateway-1-0 --for=condition=Ready").await
+    })
+    .await?;
+    budget_has("expectedPods").await?;
+    assert!(claims::eviction_is_refused(bed, site, "site-a-gateway-0").await?);
+    bed.shell(&format!("{scale}=1")).await?;
+    budget_has("disruptionsAllowed").await.map(drop)
 }
 
 /// Follows 'A gateway is down' in the manual.

@@ -485,7 +485,7 @@ table! {
             "Nothing.";
         NotAllReplicasReady False Waiting
             "Some of the cluster's Pods are not ready."
-            "Check the Pods.";
+            "Check the Pods. For edge gateways, see GatewaysReady.";
         NodeLocalPoolsNotReady False Waiting
             "The members, on claims or in pools, are not converged."
             "See NodeLocalPoolsReady.";
@@ -657,10 +657,10 @@ table! {
             "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
         NoSpareNode False Good
-            "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node."
+            "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node. With gateways, the message may name a Node without which keys and buckets cannot be changed."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
-            "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, or a node has no free space. The message says which."
+            "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, a gateway is down, or a node has no free space. The message says which."
             "Finish or fix what the message names. The condition then updates automatically. For free space, see 'A disk is full' in the troubleshooting guide.";
         NodeAway False Waiting
             "A storage node is down or has just started, or two storage nodes cannot reach each other."
@@ -787,7 +787,7 @@ table! {
             "The message says what the change waits for.";
         Progressing False Waiting
             "A gateway is starting, restarting or leaving."
-            "Wait. If a Pod does not start, see its Events.";
+            "Wait, unless the message names a mistake. If a Pod does not start, see its Events and those of its claim.";
         Dormant False Act
             "An earlier release ignored these gateways. Starting them changes the layout, which an upgrade must not do."
             "Change the spec to let the operator run them, or remove them from it.";

@@ -1,7 +1,6 @@
 //! Reads the inputs of `DisruptionAllowed` and writes the result.
 
 use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::conditions::DisruptionReason;
 use holdfast_crds::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
@@ -52,12 +51,7 @@ pub(super) fn shared_machine(
         &observation.garage.core.as_ref().ok()?.layout,
         site.replication_factor?,
     )
-    .or_else(|| {
-        Some(Condition::no(
-            DisruptionReason::NoSpareNode,
-            majority::without_a_machine(observation, &machines).err()?,
-        ))
-    })
+    .or_else(|| majority::without_a_machine(observation, &machines))
 }
 
 /// Adds the decision to this reconcile's status write.

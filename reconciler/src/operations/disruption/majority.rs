@@ -7,7 +7,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::rollout::RenewedMember;
 use holdfast_crds::spec::ConsistencyMode;
 
-use super::Machine;
+use super::{Condition, Machine, Reason};
 use crate::observe::{Core, Layout, Observation, Role, evaluate};
 use crate::site::members::identity;
 
@@ -66,12 +66,12 @@ pub(crate) fn without_a_member(observation: &Observation) -> Result<(), String> 
     })
 }
 
-/// The same for a whole Node, on which gateways may run beside a member.
+/// Why a whole Node may not go down, on which gateways may run beside a member.
 pub(crate) fn without_a_machine(
     observation: &Observation,
     machines: &BTreeMap<NodeId, Machine>,
-) -> Result<(), String> {
-    let Some(core) = with_gateways(observation) else { return Ok(()) };
+) -> Option<Condition> {
+    let core = with_gateways(observation)?;
     let absent = absent(observation, core);
     let mut down: BTreeMap<&str, usize> = BTreeMap::new();
     for machine in
@@ -79,11 +79,21 @@ pub(crate) fn without_a_machine(
     {
         *down.entry(&machine.name).or_insert(absent.len()) += 1;
     }
-    down.into_iter().find(|(_, down)| !remains(&core.layout, *down)).map_or(Ok(()), |(node, down)| {
-        Err(format!(
-            "without Node {node}, {down} of the {} storage nodes and gateways would be down, and no majority would remain to change keys \
-             and buckets. Move a gateway to a Node without a member, or run one more on another Node",
-            core.layout.roles.len()
-        ))
+    let (node, down) = down.into_iter().find(|(_, down)| !remains(&core.layout, *down))?;
+    let why = format!(
+        "without Node {node}, {down} of the {} storage nodes and gateways would be down, and no majority would remain to change keys \
+             and buckets",
+        core.layout.roles.len()
+    );
+    // NoSpareNode tells a client that waiting is useless.
+    Some(match absent.first() {
+        Some(id) => Condition::no(
+            Reason::PreconditionsNotMet,
+            format!("gateway {} is down or about to restart, so {why}; see GatewaysReady", id.short()),
+        ),
+        None => Condition::no(
+            Reason::NoSpareNode,
+            format!("{why}. Move a gateway to a Node without a member, or run one more on another Node"),
+        ),
     })
 }

@@ -84,7 +84,8 @@ pub(crate) fn step(facts: &Facts<'_>, refused: &[String]) -> Decision {
     findings.extend(refused.iter().map(|why| (Reason::ConfigurationInvalid, why.clone())));
     clients::assess(facts, &mut gateways, &mut findings);
     let roles = roles::plan(facts, &gateways, &mut findings);
-    let may_evict = restarts::may_stop_one(facts, &roles.own).is_ok();
+    let may_evict =
+        restarts::may_stop_one(facts, &roles.own).and(restarts::would_return(facts, &gateways)).is_ok();
     let (mut plan, is_rendered) = objects::plan(facts, &gateways, &roles.own, may_evict, &mut findings);
     let restarts =
         restarts::plan(facts, &gateways, &roles.own, is_rendered && roles.actions.is_empty(), &mut findings);

@@ -306,6 +306,8 @@ fn budget(facts: &Facts<'_>, gateways: &[Gateway<'_>], may_evict: bool, plan: &m
         services::budget(&facts.cluster, &name, fewest.ok().filter(|_| is_open).unwrap_or(gateways.len()));
     wanted.value["metadata"]["labels"] = labels::gateways(&facts.cluster).into();
     wanted.value["spec"]["selector"]["matchLabels"] = labels::gateway_selector(&facts.cluster);
+    // A new Pod is ready long before it serves, and never serves while the operator is down.
+    wanted.value["spec"]["selector"]["matchLabels"][label::API_SERVING] = services::SERVES.into();
     wanted.value["spec"]["unhealthyPodEvictionPolicy"] = "AlwaysAllow".into();
     let found = view.disruption_budgets.get(&name).map(|it| json!(**it));
     plan.actions.extend(objects::reconcile(&facts.cluster, wanted, found, &mut plan.problems));

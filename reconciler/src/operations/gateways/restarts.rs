@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 use super::facts::{Facts, Finding, RECONNECT};
 use super::roster::Gateway;
 use crate::act::Action;
-use crate::backend::gateway_group;
+use crate::backend::{gateway_group, next_pod};
 use crate::disruption::majority;
 use crate::observe::evaluate;
 use crate::rollout::{self, Pools, Tokens};
@@ -57,6 +57,16 @@ pub(super) fn may_stop_one(facts: &Facts<'_>, own: &[OwnRole]) -> Result<(), Str
     evaluate::settled(&storage.core).map_err(|why| why.to_string())
 }
 
+/// N159: whether the API server would admit the next Pod of each gateway that stays.
+pub(super) fn would_return(facts: &Facts<'_>, gateways: &[Gateway<'_>]) -> Result<(), String> {
+    let refused = gateways.iter().filter(|it| !it.is_leaving()).find_map(|it| {
+        Some((&it.name, facts.view().refused_pods.get(&next_pod::gateway_key(&it.pod_name))?))
+    });
+    refused.map_or(Ok(()), |(name, why)| {
+        Err(format!("the API server would refuse the next Pod of {name} ({why}); change the spec, or that policy or quota"))
+    })
+}
+
 /// `is_rendered`: every workload has the template of the spec.
 pub(super) fn plan(
     facts: &Facts<'_>,
@@ -68,7 +78,12 @@ pub(super) fn plan(
     let (cluster, spare) = (&facts.view().cluster, may_stop_one(facts, own));
     let managed = || gateways.iter().filter(|it| !it.is_suspended());
     let busy = managed().find(|it| !matches!(it.state, State::Serving | State::Restarting) || !it.is_ready());
-    let allowed = spare.clone().and(busy.map_or(Ok(()), |it| Err(format!("{} does not serve", it.name))));
+    let returns = would_return(facts, gateways);
+    findings.extend(returns.clone().err().map(|why| (Reason::ConfigurationInvalid, why)));
+    let allowed = spare
+        .clone()
+        .and(returns.map_err(|_| "a new Pod would be refused".to_owned()))
+        .and(busy.map_or(Ok(()), |it| Err(format!("{} does not serve", it.name))));
     // The members go first, because only they have the guards for another Garage version.
     let others: Vec<Activity> = facts.open.iter().filter(|it| it.kind != Kind::Gateways).cloned().collect();
     let first = others
@@ -98,13 +113,18 @@ pub(super) fn plan(
     let outdated = managed().find(|it| it.is_outdated() && !it.is_leaving());
     let mut remark = None;
     if let Some(restart) = &step.record.member {
-        let what = if restart.phase == RenewalPhase::Returning { "waits for" } else { "restarts" };
-        findings.push((Reason::Progressing, format!("the rollout {what} {}", restart.member())));
+        let (name, due) = (restart.member(), restart.since.plus_seconds(facts.timings.leaves));
+        let what = match restart.phase {
+            RenewalPhase::Leaving => format!("restarts {name} at {due}, so that its requests can finish"),
+            RenewalPhase::Returning => format!("waits for {name}"),
+            RenewalPhase::Deleting => format!("restarts {name}"),
+        };
+        findings.push((Reason::Progressing, format!("the rollout {what}")));
     } else if step.record.since.is_some() {
         let why = first
             .map(|it| it.what.clone())
             .or(allowed.err())
-            .unwrap_or_else(|| "other gateways have their turn".to_owned());
+            .unwrap_or_else(|| "another gateway has its turn: with gateways of other GarageClusters in the layout, each has five minutes, even if it does not restart".to_owned());
         findings.push((Reason::Progressing, format!("the rollout waits while {why}")));
     } else if let Some(Gateway { name, .. }) = outdated {
         let until =

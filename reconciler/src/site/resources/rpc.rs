@@ -58,8 +58,9 @@ pub(crate) fn read<'a>(site: &Site, secrets: &'a Secrets) -> Option<Rpc<'a>> {
 /// The value of `spec.network.rpcSecretRef`.
 pub(crate) fn of_source(secrets: &Secrets, source: &SecretKey) -> Result<[u8; 32], String> {
     let SecretKey { name, key } = source;
-    let bytes = value(secrets, source)
-        .ok_or_else(|| format!("Secret {name} has no key {key}, which rpcSecretRef names; create it"))?;
+    let bytes = value(secrets, source).ok_or_else(|| {
+        format!("Secret {name}, which rpcSecretRef names, is missing or has no key {key}; create it")
+    })?;
     parse(bytes).ok_or_else(|| {
         format!("key {key} of Secret {name} is not an RPC secret: it must be 64 hexadecimal characters")
     })

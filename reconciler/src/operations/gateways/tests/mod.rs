@@ -2,14 +2,14 @@
 
 mod site;
 
-use holdfast_crds::conditions::GatewayReason as Reason;
+use holdfast_crds::conditions::{DisruptionReason, GatewayReason as Reason};
 use holdfast_crds::gateways::State;
 use serde_json::json;
 
 use self::site::Site;
 use super::layout::{self, Next};
 use crate::act::{Action, Kind};
-use crate::disruption::majority;
+use crate::disruption::{Machine, majority};
 use crate::garage::{Role, StagedChange, Tracker};
 use crate::testing::sim::pools::{NAME, id};
 
@@ -264,4 +264,40 @@ fn members_do_not_leave_the_zone_of_a_gateway() {
     let plan = site.world.plan_on(&observation);
     assert!(!plan.actions.iter().any(Action::changes_roles));
     assert!(format!("{plan:?}").contains("a gateway in zone rack-1 and storage only in rack-2"));
+}
+
+#[test]
+fn a_gateway_is_neither_restarted_nor_evicted_while_its_next_pod_would_be_refused() {
+    let mut site = Site::serving(2);
+    let fewest = |site: &Site| {
+        site.world.get(Kind::PodDisruptionBudget, "site-a-gateway").unwrap()["spec"]["minAvailable"].clone()
+    };
+    let before = site.uids();
+    site.policy = Some("violates PodSecurity");
+    site.edit(
+        &json!({"gateway": {"env": [{"name": "A", "value": "b"}], "podDisruptionBudget": {"enabled": true}}}),
+    );
+    assert_eq!(
+        (site.run(400), &site.uids(), site.endpoints(), fewest(&site)),
+        (Reason::ConfigurationInvalid, &before, 2, json!(2))
+    );
+    site.policy = None;
+    assert_eq!((site.run(500), fewest(&site)), (Reason::Serving, json!(1)));
+    assert!(site.uids().iter().all(|it| !before.contains(it)));
+}
+
+#[test]
+fn only_the_placement_of_gateways_makes_waiting_for_a_reboot_useless() {
+    for (gateways, down, reason) in [
+        (1, 0, Some(DisruptionReason::NoSpareNode)),
+        (2, 0, None),
+        (2, 1, Some(DisruptionReason::PreconditionsNotMet)),
+    ] {
+        let mut site = Site::serving(gateways);
+        site.silent.extend(&site.disks[..down]);
+        let machine = |name: &str| Machine { name: name.to_owned(), is_ready: true, boot_id: String::new() };
+        let nodes = [0x11, 0x22, 0x33].map(id).into_iter().chain(site.disks);
+        let machines = nodes.zip(["kn-1", "kn-2", "kn-3"].map(machine).into_iter().cycle()).collect();
+        assert_eq!(majority::without_a_machine(&site.observe(), &machines).map(|it| it.reason), reason);
+    }
 }

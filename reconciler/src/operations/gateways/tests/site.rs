@@ -32,6 +32,8 @@ pub struct Site {
     pub factor: usize,
     /// The gateway with which every sync fails.
     pub failing: Option<NodeId>,
+    /// Why the API server would refuse any new Pod.
+    pub policy: Option<&'static str>,
     pub is_observed: bool,
     pub runs: Runs,
     pub last: Decision,
@@ -50,6 +52,7 @@ impl Site {
             own: None,
             factor: 3,
             failing: None,
+            policy: None,
             is_observed: true,
             runs: Runs::new(),
             last: Decision::default(),
@@ -105,6 +108,10 @@ impl Site {
             node.is_up &= !self.silent.contains(id);
         }
         (core.health.storage_nodes, core.health.storage_nodes_up) = (3, 3);
+        if let Some(why) = self.policy {
+            let asked = backend::next_pod::successions(&observation.kubernetes).into_keys();
+            observation.kubernetes.refused_pods = asked.map(|key| (key, why.to_owned())).collect();
+        }
         observation
     }
 
