@@ -86,6 +86,16 @@ impl Bed {
         Ok(pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
     }
 
+    /// The metrics pages of all replicas, one after the other.
+    pub async fn operator_metrics(&self) -> Result<String> {
+        let mut pages = String::new();
+        for url in self.operator_pods().await?.iter().filter_map(|pod| metrics_url(pod, "metrics")) {
+            let page = async { reqwest::get(&url).await?.error_for_status()?.text().await };
+            pages += &page.await.map_err(|error| Error::other(format!("{url}: {error}")))?;
+        }
+        Ok(pages)
+    }
+
     /// The replicas whose Pods are bound to a Node.
     pub async fn replicas(&self) -> Result<Vec<Replica>> {
         let pods = self.operator_pods().await?;

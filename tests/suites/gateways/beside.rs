@@ -31,6 +31,12 @@ pub async fn gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer(b
     scale(&admin, 3).await?;
     let (clients, first) = tokio::try_join!(Clients::start(&admin, SERVICE, &store), serving(&admin, 3))?;
     assert_eq!(roles(site, &members[0]).await?, first);
+    eventually("the metric of the dashboard and the alert", async || {
+        let series = r#"garage_holdfast_gateways{namespace="objects",cluster="site-a",state="Serving"} 3"#;
+        let pages = bed.operator_metrics().await?;
+        if pages.contains(series) { Ok(()) } else { Err(pages.into()) }
+    })
+    .await?;
     let refusal = site
         .annotate(&bed, "garage.rajsingh.info/change-rpc-secret", Some("now"))
         .await
@@ -71,10 +77,19 @@ async fn revoke_a_key_while_one_cannot_be_dialed(admin: &Admin, clients: &Client
         }
     };
 
+    // The Pod stays until the test has seen it accept the key.
+    admin.edit(json!({"updateStrategy": {"type": "OnDelete"}})).await?;
     for other in members.iter().chain(&gateways[1..]) {
         bed.network.block(&other.uid, (cut.ip, 3901).into())?;
     }
-    site.admin_post(&members[0], &format!("DeleteKey?id={}", revoked.key_id()), json!({})).await?;
+    // Until Garage takes the gateway for down, each read of this call can wait for it, and the call can time out.
+    eventually("the key is deleted", async || {
+        match site.admin_post(&members[0], &format!("DeleteKey?id={}", revoked.key_id()), json!({})).await {
+            Err(error) if !error.to_string().contains("NoSuchAccessKey") => Err(error.into()),
+            _ => Ok(()),
+        }
+    })
+    .await?;
     assert_eq!(revoked.get_at(cut.s3(), "private").await?, "text", "Garage itself accepts the key");
     says(admin, "Behind", &format!("{} may accept revoked keys", cut.garage_node().unwrap())).await?;
     let slices = format!("get endpointslices -l kubernetes.io/service-name={SERVICE} -o json");
@@ -86,6 +101,7 @@ async fn revoke_a_key_while_one_cannot_be_dialed(admin: &Admin, clients: &Client
     assert!(admin.run("status", 0).await?.contains("GATEWAY "));
 
     // The new Pod ends the connections that clients have kept. It can be dialed, and returns with the old disk.
+    admin.edit(json!({"updateStrategy": null})).await?;
     serving(admin, 3).await?;
     assert!(site.gateways(bed).await?.iter().all(|it| it.uid != cut.uid));
     is_refused_by_all().await;
