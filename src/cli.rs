@@ -47,7 +47,7 @@ pub enum Command {
     #[command(hide = true)]
     CheckDisks(check_disks::Args),
     /// Check or change the disks of a stopped member. Runs in the Pods that the plugin starts.
-    #[command(hide = true, name = holdfast_reconciler::replace_disk::helper_pod::task::COMMAND)]
+    #[command(hide = true, name = holdfast_reconciler::operations::replace_disk::helper_pod::task::COMMAND)]
     DiskTask(disk_task::Args),
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]

@@ -13,7 +13,7 @@ mod traces;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use holdfast_reconciler::proof::Timings;
+use holdfast_reconciler::operations::proof::Timings;
 
 fn main() -> ExitCode {
     // One crypto provider in the process, before anything can ask for one: with two, rustls panics.

@@ -8,12 +8,12 @@ use arc_swap::ArcSwapOption;
 use holdfast_certs::inject::Places;
 use holdfast_certs::manage::{Expiry, Files, SelfSigned, Trust};
 use holdfast_certs::phase::Policy;
-use holdfast_crds::node::GarageNode;
-use holdfast_reconciler::controllers::Context;
-use holdfast_reconciler::controllers::buckets;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_reconciler::controller_runtime::lease::{Election, Timing};
 use holdfast_reconciler::controllers::cluster::{self, Settings};
-use holdfast_reconciler::lease::{Election, Timing};
-use holdfast_reconciler::{caches, site};
+use holdfast_reconciler::controllers::{Context, buckets};
+use holdfast_reconciler::site;
+use holdfast_reconciler::site_objects::caches;
 use holdfast_webhook::{CachedNodes, CertSlot, Config, KubeLookups, Server};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
@@ -313,7 +313,7 @@ fn started() -> u32 {
 #[derive(Debug)]
 struct Process {
     expiry: Expiry,
-    leadership: holdfast_reconciler::lease::Leadership,
+    leadership: holdfast_reconciler::controller_runtime::lease::Leadership,
     short_waits: bool,
 }
 

@@ -11,7 +11,7 @@ use std::hint::black_box;
 
 use common::object;
 use criterion::{SamplingMode, Throughput};
-use holdfast_crds::convert::{Version, convert_value, review};
+use holdfast_crds::resources::convert::{Version, convert_value, review};
 
 fn main() {
     let mut criterion = clock::criterion();

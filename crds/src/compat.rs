@@ -3,11 +3,27 @@
 
 use std::borrow::Cow;
 
-use crate::cluster_status::GarageClusterStatus;
 use crate::names::{ClusterId, PREFIX, h16, sha256_hex};
-use crate::node::GarageNode;
-use crate::v1beta2::GarageCluster;
+use crate::reports::cluster_status::GarageClusterStatus;
+use crate::resources::node::GarageNode;
+use crate::resources::v1beta2::GarageCluster;
 use crate::validate::{Annotations, ClusterView, Request};
+
+/// The modules that earlier releases had at the root of the crate.
+pub(crate) mod paths {
+    pub use crate::operations::{
+        content, factor, federation, gateways, operation, rebuild, removal, replace_disk, requests, rollout,
+        rpc_secret, schedule,
+    };
+    pub use crate::reports::{
+        cluster_status, conditions, databases, disruption, explain, health, running, snapshots, status,
+    };
+    pub use crate::resources::{
+        convert, crd, extras, merge, node, reference, schema, spec, support, v1beta1, v1beta2,
+    };
+    pub use crate::storage::{claims, destructive, disks, placement, start};
+    pub use crate::text::{json, lenient, manifest, shell, units, version};
+}
 
 /// The earlier name of [`crate::ids::MemberName`].
 pub type Pair = crate::ids::MemberName;
@@ -128,10 +144,10 @@ impl GarageNode {
     }
 }
 
-/// The earlier name of [`crate::node::is_suspended_by`].
+/// The earlier name of [`crate::resources::node::is_suspended_by`].
 #[deprecated(note = "use `is_suspended_by`")]
 pub fn says_suspended(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
-    crate::node::is_suspended_by(maintenance, annotation)
+    crate::resources::node::is_suspended_by(maintenance, annotation)
 }
 
 /// The earlier name of [`crate::validate::stored_requests`].

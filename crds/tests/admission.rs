@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::convert::Version;
+use holdfast_crds::resources::convert::Version;
 use holdfast_crds::validate::{MAX_MESSAGE, Rule};
 
 #[path = "../../tests/src/admission_cases.rs"]

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::databases::{Counts, DatabaseRecord, DatabaseState};
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::{
+use holdfast_crds::reports::databases::{Counts, DatabaseRecord, DatabaseState};
+use holdfast_crds::reports::status::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
     Redundancy, Schedule, Scope, StorageNodes, Time, Trigger, Verification,
 };
-use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec, GarageClusterStatus};
+use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec, GarageClusterStatus};
 use serde_json::json;
 
 const NODES: u32 = 256;

@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use holdfast_crds::crd::{self, ConversionService};
+use holdfast_crds::resources::crd::{self, ConversionService};
 use serde_json::{Value, json};
 
 /// Generated once, because that takes a second.

@@ -1,9 +1,9 @@
 //! Reads objects that other clients wrote. One unreadable object must never hide the rest.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::result_large_err, missing_docs)]
 
-use holdfast_crds::node::{Backing, GarageNode};
-use holdfast_crds::status::Phase;
-use holdfast_crds::v1beta2::{ConsistencyMode, GarageCluster, HostPathType, SiteRole};
+use holdfast_crds::reports::status::Phase;
+use holdfast_crds::resources::node::{Backing, GarageNode};
+use holdfast_crds::resources::v1beta2::{ConsistencyMode, GarageCluster, HostPathType, SiteRole};
 use kube::ResourceExt;
 use kube::core::{DeserializeGuard, ObjectList};
 use serde_json::{Value, json};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_crds::names::annotation::{cluster, node};
 use holdfast_crds::names::{PREFIX, kubernetes, label, tag};
-use holdfast_crds::requests::RequestKind;
+use holdfast_crds::operations::requests::RequestKind;
 use holdfast_crds::validate::Annotations;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -24,7 +24,7 @@ fn is_validated(key: &str) -> bool {
 fn the_chart_sends_every_annotation_that_a_rule_reads() {
     let chart = Path::new(ROOT).join("charts/garage-holdfast/templates/webhooks.yaml");
     let text = std::fs::read_to_string(chart).unwrap();
-    let list = holdfast_crds::reference::validated_annotations();
+    let list = holdfast_crds::resources::reference::validated_annotations();
     let mut sent: Vec<&str> = list.lines().filter_map(|line| line.strip_prefix("- ")).collect();
     let mut validated: Vec<&str> = cluster::ALL.iter().copied().filter(|key| is_validated(key)).collect();
     // V24 reads this one only to permit a change of the factor, and the chart sends that change.

@@ -1,7 +1,7 @@
 //! Checks that the generated reference and the chart's list of annotations are up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-use holdfast_crds::requests::RemovalRequestKind;
+use holdfast_crds::operations::requests::RemovalRequestKind;
 
 fn assert_up_to_date(file: &str, generated: &str) {
     let path = format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"));
@@ -16,15 +16,15 @@ fn assert_up_to_date(file: &str, generated: &str) {
 
 #[test]
 fn the_reference_is_up_to_date() {
-    for (path, text) in holdfast_crds::reference::pages().unwrap() {
+    for (path, text) in holdfast_crds::resources::reference::pages().unwrap() {
         assert_up_to_date(&format!("docs/src/{path}"), &text);
     }
 }
 
 #[test]
 fn each_kind_has_a_page_with_its_spec_and_its_status() {
-    let pages = holdfast_crds::reference::pages().unwrap();
-    for definition in holdfast_crds::crd::all(None).unwrap() {
+    let pages = holdfast_crds::resources::reference::pages().unwrap();
+    for definition in holdfast_crds::resources::crd::all(None).unwrap() {
         let path = format!("reference/{}.md", definition.spec.names.kind.to_lowercase());
         let (_, text) = pages.iter().find(|(name, _)| *name == path).unwrap_or_else(|| panic!("no {path}"));
         assert!(text.contains("| `spec.") && text.contains("| `status."), "{path}");
@@ -33,7 +33,7 @@ fn each_kind_has_a_page_with_its_spec_and_its_status() {
 
 #[test]
 fn the_charts_list_of_annotations_is_up_to_date() {
-    let list = holdfast_crds::reference::validated_annotations();
+    let list = holdfast_crds::resources::reference::validated_annotations();
     assert_up_to_date("charts/garage-holdfast/files/validated-annotations.yaml", &list);
 }
 
@@ -47,7 +47,7 @@ fn the_charts_list_of_removal_annotations_is_up_to_date() {
 
 #[test]
 fn fields_that_are_never_populated_say_so() {
-    let page = holdfast_crds::reference::page().unwrap();
+    let page = holdfast_crds::resources::reference::page().unwrap();
     for field in
         ["status.lifecycleStatus", "status.totalNodes", "status.storedData", "status.repairInProgress"]
     {

@@ -10,7 +10,7 @@ mod scanning;
 use std::hint::black_box;
 
 use common::object;
-use holdfast_crds::convert::{Version, convert_value, review};
+use holdfast_crds::resources::convert::{Version, convert_value, review};
 use holdfast_crds::validate::{Fact, Kind, Lookup, Member, Operation, Request, validate};
 use serde_json::{Value, json};
 

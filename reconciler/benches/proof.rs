@@ -10,8 +10,8 @@ mod clock;
 mod scanning;
 
 use criterion::{BenchmarkId, SamplingMode, Throughput};
-use holdfast_crds::status::Phase;
-use holdfast_reconciler::proof::{SiteRole, Spent};
+use holdfast_crds::reports::status::Phase;
+use holdfast_reconciler::operations::proof::{SiteRole, Spent};
 use holdfast_reconciler::testing::sim::timed::Looks;
 use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};
 

@@ -36,10 +36,10 @@
 //! act      maintenance, rollout, members, then one repair         act          actions are data, performed in one place
 //! ```
 //!
-//! The folders `operations`, `read` and `utilities` only group modules, which are re-exported here.
+//! `caches` and `load` are in [`site_objects`], `lease` is in [`controller_runtime`], and the operations are in [`operations`].
 //!
 //! The admission webhook has already validated the request annotations, which `crds/src/operations/requests/table.rs` lists.
-//! [`maintenance::hold`] handles `node-local-out-of-service`, and [`maintenance::refill`] handles `node-local-replace-identity`.
+//! [`operations::maintenance::hold`] handles `node-local-out-of-service`, and [`operations::maintenance::refill`] handles `node-local-replace-identity`.
 //! Each records its intent in one reconciliation and acts in a later one, on fresh facts.
 //!
 //! Every decision is a pure function of an [`observe::Observation`], the object's status and the time. The effect of an
@@ -53,30 +53,22 @@
 pub mod act;
 mod backend;
 mod buckets;
-#[doc(hidden)]
-pub mod client;
 mod compat;
+pub mod controller_runtime;
 pub mod controllers;
 pub mod garage;
 mod node_names;
 pub mod observe;
-mod operations;
-mod read;
+pub mod operations;
 pub mod site;
+pub mod site_objects;
 pub mod site_plan;
+#[doc(hidden)]
+pub mod site_requests;
 pub mod status;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
-mod utilities;
-
-#[doc(hidden)]
-pub use operations::replace_disk;
-use operations::{conflicts, factor, federation, gateways, proof_input, rebuild, removal, rpc_secret};
-pub use operations::{content, disruption, health, last_check, maintenance, proof, rollout};
-pub use read::{caches, load};
-pub use utilities::{admission, clock, lease, requeue};
-use utilities::{finalizers, spans, status_merge};
 
 pub use backend::{awaits_new_templates, empty_claim};
 pub use compat::*;
-pub use spans::SPANS;
+pub use controller_runtime::spans::SPANS;

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_crds::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -15,7 +15,7 @@ use crate::act::{Action, Kind};
 pub use crate::backend::keep;
 use crate::backend::{self, Declared, Members, restart};
 use crate::observe::KubernetesView;
-use crate::rollout;
+use crate::operations::rollout;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec;
 use crate::site::members::{last_run, removed};

@@ -1,5 +1,5 @@
 //! `garage-holdfast check-disks`: runs before Garage in each Pod of a member. It reads the disks, and does what
-//! [`holdfast_crds::start::decide`] says. It calls no API.
+//! [`holdfast_crds::storage::start::decide`] says. It calls no API.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,8 +10,10 @@ use std::process::ExitCode;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::start::{self, AUTHORITIES_FILE, Content, Disks, LIST_FILE, List, Memory, Place, Report};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::storage::start::{
+    self, AUTHORITIES_FILE, Content, Disks, LIST_FILE, List, Memory, Place, Report,
+};
 use jiff::Timestamp;
 use serde::Deserialize;
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use holdfast_crds::convert::Version;
-use holdfast_crds::convert::stream::{Converted, convert_stream};
+use holdfast_crds::resources::convert::Version;
+use holdfast_crds::resources::convert::stream::{Converted, convert_stream};
 
 /// The version to convert to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -4,8 +4,9 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use holdfast_crds::crd::{self, ConversionService};
-use holdfast_crds::{manifest, merge};
+use holdfast_crds::resources::crd::{self, ConversionService};
+use holdfast_crds::resources::merge;
+use holdfast_crds::text::manifest;
 
 use super::convert::read_file;
 use crate::cli::{CrdsArgs, CrdsCommand};

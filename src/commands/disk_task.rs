@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 
 use super::postpone::TERMINATION_LOG;
-use holdfast_reconciler::replace_disk::helper_pod::task::Task;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::Task;
 
 /// Flags of `disk-task`.
 #[derive(Debug, clap::Args)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Needs};
 use holdfast_crds::lint::Live;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::validate::{Fact, Member};
 use kube::api::{GetParams, ListParams};
 use kube::config::KubeConfigOptions;

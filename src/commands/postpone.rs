@@ -9,7 +9,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use holdfast_reconciler::site::lifecycle::{FILE, LONGEST, Note, put_off};
+use holdfast_reconciler::site::runtime::lifecycle::{FILE, LONGEST, Note, put_off};
 use jiff::Timestamp;
 
 /// The file from which a kubelet reads the termination message.

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::change::{NODE_KEY, create, databases, move_entry, names, require, require_stopped, space};
 use super::read::{at, has, identity};
-use holdfast_reconciler::replace_disk::helper_pod::task::Aside;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::Aside;
 
 pub fn set_aside(files: &Aside) -> io::Result<()> {
     let metadata = Path::new(&files.metadata);

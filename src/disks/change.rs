@@ -7,7 +7,7 @@ use std::path::Path;
 use nix::sys::statvfs::statvfs;
 
 use super::read::{at, is_open};
-use holdfast_reconciler::replace_disk::helper_pod::task::REFUSAL;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::REFUSAL;
 
 pub const NODE_KEY: &str = "node_key";
 

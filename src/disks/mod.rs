@@ -12,7 +12,7 @@ use std::io;
 
 use jiff::Timestamp;
 
-use holdfast_reconciler::replace_disk::helper_pod::task::Task;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::Task;
 
 /// Runs a task, and adds what the administrator should know to `lines`. Every check comes before the first change.
 pub fn run(task: &Task, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::change::{NODE_KEY, create, databases, move_entry, require, require_stopped, space, sync};
 use super::read::{at, has, has_blocks, has_database, if_present};
-use holdfast_reconciler::replace_disk::helper_pod::task::Step;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::Step;
 
 const MARKER: &str = ".garage-volume-id";
 /// Image-based systems such as Talos keep their writable state in /var, apart from /.

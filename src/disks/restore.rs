@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::change::{NODE_KEY, create, move_entry, names, require, require_stopped, space, sync};
 use super::read::{at, has, if_present};
-use holdfast_reconciler::replace_disk::helper_pod::task::Restore;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::Restore;
 
 /// Where the copy is made, and where the previous database is until the copy has taken its place.
 const STAGING: &str = "restoring";

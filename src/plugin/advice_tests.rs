@@ -5,18 +5,19 @@ use std::path::Path;
 
 use clap::Parser as _;
 use clap::error::ErrorKind;
-use holdfast_crds::explain::{TABLE, explain};
 use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::reports::explain::{TABLE, explain};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::Failure;
 use crate::cli::{Cli, Command, Goal};
 use crate::cluster::Site;
+use crate::operations::withdraw;
 use crate::report::report;
 use crate::report::tests::{cluster, id, member};
 use crate::request::{self, Plan};
 use crate::verdict::evaluate;
-use crate::{Failure, withdraw};
 
 const PLUGIN: &str = "kubectl holdfast ";
 const IN_A_POOL: &str = "fast/kn-2";
@@ -127,7 +128,7 @@ fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
         Command::Replace { of, .. } => request::replace(site, of.member()),
         Command::Withdraw { of, .. } => withdraw::any(site, of.request().unwrap()),
         Command::Verify { content: true, again, .. } => {
-            crate::content::request(site, again, jiff::Timestamp::UNIX_EPOCH)
+            crate::operations::content::request(site, again, jiff::Timestamp::UNIX_EPOCH)
         }
         Command::Verify { again, .. } => request::verify(site, again, jiff::Timestamp::UNIX_EPOCH),
         _ => return None,
@@ -257,7 +258,7 @@ fn a_hold_withdraws_a_waiting_replacement_of_the_same_member() {
 #[test]
 fn every_request_has_a_command_that_withdraws_it() {
     parse("replace site-a n2 --withdraw").unwrap();
-    for kind in holdfast_crds::requests::RequestKind::all() {
+    for kind in holdfast_crds::operations::requests::RequestKind::all() {
         parse(&format!("withdraw site-a {}", kind.key().rsplit('/').next().unwrap())).unwrap();
     }
 }

@@ -123,7 +123,7 @@ pub enum Command {
   # Move the member to another Node
   kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --to-node kn-4")]
     #[command(override_usage = "kubectl holdfast replace-disk [OPTIONS] [CLUSTER] <MEMBER>")]
-    ReplaceDisk(crate::replace_disk::Arguments),
+    ReplaceDisk(crate::operations::replace_disk::Arguments),
     /// Rebuild the members one at a time, for another database engine, another storage class, a smaller size, or compact metadata
     ///
     /// Sets the annotation rebuild together with the spec. If a Git tool applies the GarageCluster, it prints the lines to commit instead.
@@ -139,7 +139,7 @@ pub enum Command {
 
   # Stop after the member whose turn it is
   kubectl holdfast rebuild -n objects site-a --pause")]
-    Rebuild(crate::rebuild::Arguments),
+    Rebuild(crate::operations::rebuild::Arguments),
     /// Wait for an outcome and show progress
     ///
     /// Exit codes: 0 reached; 3 an administrator must act; 4 timeout; 5 the outcome was not requested.
@@ -254,7 +254,7 @@ pub enum Command {
         of: OfMember,
         /// Which claims: all, metadata, data, or data-K for one of several data paths
         #[arg(long, value_name = "CLAIMS")]
-        new: holdfast_crds::replace_disk::Selection,
+        new: holdfast_crds::operations::replace_disk::Selection,
         /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of BusyBox [default: the operator's image]
         #[arg(long)]
         image: Option<String>,
@@ -313,7 +313,7 @@ pub enum Command {
   # Remove a member whose machine is dead
   kubectl holdfast remove -n objects site-a site-a-storage-3 --lost")]
     #[command(override_usage = "kubectl holdfast remove [OPTIONS] [CLUSTER] <MEMBER>")]
-    Remove(crate::removal::Arguments),
+    Remove(crate::operations::removal::Arguments),
     /// Raise the replication factor. Clients are not served for a while
     ///
     /// Sets the annotation raise-replication-factor together with spec.replication.factor, and adds the members that the default group
@@ -324,7 +324,7 @@ pub enum Command {
 
   # Return to the old factor, until the new layout is applied
   kubectl holdfast raise-factor -n objects site-a --roll-back --wait")]
-    RaiseFactor(crate::factor::Arguments),
+    RaiseFactor(crate::operations::factor::Arguments),
     /// Request a proof that every block is on every node that should store it
     ///
     /// Sets the annotation verify-redundancy to a new token, or verify-content with --content.
@@ -371,7 +371,7 @@ pub enum Command {
   kubectl holdfast cancel -n objects site-a
   # Only the current turn of a rolling rebuild
   kubectl holdfast cancel -n objects site-a --operation replace-disk")]
-    Cancel(crate::cancel::Arguments),
+    Cancel(crate::operations::cancel::Arguments),
     /// Diagnosis.
     #[command(flatten)]
     Diagnose(crate::diagnose::Command),

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::explain::{Explanation, TABLE, Urgency, condition_meaning, find};
+use holdfast_crds::reports::explain::{Explanation, TABLE, Urgency, condition_meaning, find};
 
-use crate::style::{Cell, Style, columns};
+use holdfast_terminal::style::{Cell, Style, columns};
 
 /// Explains a reason, every reason of a condition, or lists all.
 pub fn text(word: Option<&str>, style: Style) -> Result<String, String> {

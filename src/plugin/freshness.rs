@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use crate::Failure;
 use crate::cluster::{Cluster, Site};
-use crate::machines::down_by_status;
-use crate::notice::{Notice, Reason};
 use crate::operator::{LeaseName, Renewals, State, locate};
+use holdfast_reconciler::site_requests::machines::down_by_status;
+use holdfast_reconciler::site_requests::notice::{Notice, Reason};
 
 /// Between two reads of a Lease whose next renewal is awaited.
 const POLL: Duration = Duration::from_millis(400);
@@ -144,9 +144,10 @@ mod tests {
     use crate::fixtures::{node, pod, status};
     use crate::operator::tests::{deployment, lease};
     use crate::report::tests::{cluster, member};
-    use crate::style::Style;
+    use crate::table;
     use crate::wait::{self, WaitOptions};
-    use crate::{code, table};
+    use holdfast_terminal::code;
+    use holdfast_terminal::style::Style;
 
     /// A site whose status says `DisruptionAllowed=True`.
     #[derive(Clone, Copy)]

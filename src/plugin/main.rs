@@ -32,14 +32,14 @@ mod table;
 mod verdict;
 mod wait;
 
-use operations::{cancel, content, factor, federation, rebuild, removal, replace_disk, withdraw};
-
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use holdfast_reconciler::client::{self, advice as next, machines, notice, pending, writers};
-use holdfast_terminal::{code, nodes, screen, style};
+use holdfast_reconciler::site_requests;
+use holdfast_terminal::{code, style};
+
+use crate::operations::{cancel, content, factor, rebuild, removal, replace_disk, withdraw};
 
 /// The error of a command.
 #[derive(Debug)]
@@ -81,13 +81,13 @@ impl Failure {
     }
 }
 
-impl From<client::Error> for Failure {
-    fn from(error: client::Error) -> Self {
+impl From<site_requests::Error> for Failure {
+    fn from(error: site_requests::Error) -> Self {
         match error.kind {
-            client::ErrorKind::Unavailable => Self::unavailable(error.what),
-            client::ErrorKind::Usage => Self::with(code::USAGE, error.what),
-            client::ErrorKind::Refused => Self::with(code::ACT, error.what),
-            client::ErrorKind::Nothing => Self::with(code::NOTHING, error.what),
+            site_requests::ErrorKind::Unavailable => Self::unavailable(error.what),
+            site_requests::ErrorKind::Usage => Self::with(code::USAGE, error.what),
+            site_requests::ErrorKind::Refused => Self::with(code::ACT, error.what),
+            site_requests::ErrorKind::Nothing => Self::with(code::NOTHING, error.what),
             _ => Self::error(error.what),
         }
     }

@@ -3,10 +3,12 @@
 //! clap's `allow_missing_positional` would misread `SITE --flag MEMBER`, so a single operand is moved to the second place here.
 
 use clap::Args;
-use holdfast_crds::requests::RequestKind;
+use holdfast_crds::operations::requests::RequestKind;
 
+use crate::Failure;
 use crate::cluster::Cluster;
-use crate::{Failure, code, withdraw};
+use crate::operations::withdraw;
+use holdfast_terminal::code;
 
 /// `[CLUSTER]`.
 #[derive(Debug, Args)]

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Container;
 
-use crate::notice::{Notice, Reason};
+use holdfast_reconciler::site_requests::notice::{Notice, Reason};
 
 /// A leader renews its Lease every 2 s, by calls that may take 4 s.
 const SILENT: Duration = Duration::from_secs(7);

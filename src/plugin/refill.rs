@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Redundancy;
+use holdfast_crds::reports::status::Redundancy;
 use holdfast_terminal::progress::{self, Fetched, Progress, Sample};
 
-use crate::nodes::Node;
+use holdfast_terminal::nodes::Node;
 
 /// What one `wait` has seen of the members' resync.
 #[derive(Debug, Default)]

@@ -2,26 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason, PoolsReason};
-use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::operation::{Activity, Stored};
-use holdfast_crds::requests::RequestKind;
-use holdfast_crds::snapshots::Snapshots;
-use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Activity, Stored};
+use holdfast_crds::operations::requests::RequestKind;
+use holdfast_crds::reports::conditions::{
+    ConditionType, FullyReplicatedReason, OutOfServiceReason, PoolsReason,
+};
+use holdfast_crds::reports::explain::{Urgency, explain};
+use holdfast_crds::reports::snapshots::Snapshots;
+use holdfast_crds::reports::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_terminal::buckets::Buckets;
 use holdfast_terminal::disks::Disks;
 use serde::Serialize;
 
 use crate::backend::claims::kept::{self, KeptVolume};
 use crate::cluster::Site;
-use crate::machines::PERMISSIONS;
-use crate::next;
-use crate::nodes::{Member, Node};
-use crate::notice::{Notice, Reason};
-use crate::pending::{Pending, is_hold_requested, pending, proof_is_pending};
-use crate::replace_disk::{self, InProgress};
+use crate::operations::replace_disk::{self, InProgress};
+use holdfast_reconciler::site_requests::advice;
+use holdfast_reconciler::site_requests::machines::PERMISSIONS;
+use holdfast_reconciler::site_requests::notice::{Notice, Reason};
+use holdfast_reconciler::site_requests::pending::{Pending, is_hold_requested, pending, proof_is_pending};
+use holdfast_terminal::nodes::{Member, Node};
 
 /// A GarageCluster with its GarageNodes.
 #[derive(Debug, Clone, Serialize)]
@@ -65,18 +67,18 @@ pub struct Report {
     pub disk_replacement_error: Option<String>,
     /// The current or last removal of a member, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub removal: Option<holdfast_crds::removal::Removal>,
+    pub removal: Option<holdfast_crds::operations::removal::Removal>,
     /// The current or last rolling rebuild, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rebuild: Option<holdfast_crds::rebuild::MemberRebuild>,
+    pub rebuild: Option<holdfast_crds::operations::rebuild::MemberRebuild>,
     /// What every site of its federation has reported, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub federation: Option<holdfast_crds::federation::Federation>,
+    pub federation: Option<holdfast_crds::operations::federation::Federation>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
     /// Its gateways, as in status.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub gateways: Vec<holdfast_crds::gateways::Gateway>,
+    pub gateways: Vec<holdfast_crds::operations::gateways::Gateway>,
     /// The automatic metadata snapshots of each member that has reported them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, Snapshots>,
@@ -122,7 +124,7 @@ pub struct Proof {
     pub last_progress_at: Option<Time>,
     /// When the next automatic proof starts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub schedule: Option<holdfast_crds::status::Schedule>,
+    pub schedule: Option<holdfast_crds::reports::status::Schedule>,
     /// A request that the leader has not seen yet.
     pub request_pending: bool,
 }
@@ -166,7 +168,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         .filter(|node| node.spec.external.is_none() && !node.is_local_gateway())
         .map(member)
         .collect();
-    let disks = crate::content::disks(cluster, &own.clone().collect::<Vec<_>>());
+    let disks = crate::operations::content::disks(cluster, &own.clone().collect::<Vec<_>>());
     let operations = Stored::new(cluster, own.clone()).activities();
     let snapshots =
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
@@ -200,7 +202,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
             }
         }
     }
-    crate::factor::lead(cluster, &mut conditions);
+    crate::operations::factor::lead(cluster, &mut conditions);
     Report {
         notices: Vec::new(),
         operations,
@@ -211,7 +213,11 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         garage_version: status.build_info.and_then(|b| b.version),
         requests,
         proof: status.redundancy.as_ref().and_then(|r| proof(cluster, r)),
-        nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
+        nodes: holdfast_terminal::nodes::nodes(
+            status.redundancy.as_ref(),
+            &members,
+            is_silent(&status.conditions),
+        ),
         gateways: status.gateways.map(|it| it.nodes).unwrap_or_default(),
         snapshots,
         buckets: None,
@@ -351,12 +357,12 @@ fn condition(
         && !is_hold_requested(cluster);
     let known = explain(&c.type_, &c.reason).filter(|e| e.status == c.status);
     let weight = if outdated { Some(Urgency::Waiting) } else { known.map(|e| e.urgency) };
-    let step = known.filter(|e| e.next != "Nothing.").map(|e| next::step(e, c, cluster, nodes));
+    let step = known.filter(|e| e.next != "Nothing.").map(|e| advice::step(e, c, cluster, nodes));
     Condition {
         kind: c.type_.clone(),
         status: c.status.clone(),
         reason: c.reason.clone(),
-        message: next::message(c, cluster),
+        message: advice::message(c, cluster),
         since: Time::new(c.last_transition_time.0),
         urgency: weight.map(Urgency::word),
         next: if outdated { Some(OUTDATED.to_owned()) } else { step },
@@ -383,7 +389,7 @@ pub(crate) mod tests {
 
     use super::*;
     pub use crate::fixtures::{cluster, id, member, service};
-    use crate::nodes::State;
+    use holdfast_terminal::nodes::State;
 
     /// A proof in its blocks round: the first node is done, the second is running, and the third is deferred.
     pub fn proving() -> Value {

@@ -2,9 +2,10 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
-pub use holdfast_reconciler::client::request::*;
+pub use holdfast_reconciler::site_requests::request::*;
 
-use crate::{Failure, code};
+use crate::Failure;
+use holdfast_terminal::code;
 
 /// What a command does with its plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

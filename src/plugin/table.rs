@@ -2,21 +2,21 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::gateways::State;
-use holdfast_crds::manifest::to_yaml;
-use holdfast_crds::snapshots::SnapshotState;
-use holdfast_crds::status::{Phase, ServicePhase};
+use holdfast_crds::operations::gateways::State;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::snapshots::SnapshotState;
+use holdfast_crds::reports::status::{Phase, ServicePhase};
+use holdfast_crds::text::manifest::to_yaml;
 use jiff::Timestamp;
 
 use crate::Failure;
 use crate::cli::Output;
 use crate::cluster::Site;
-use crate::nodes::{node_table, or_dash};
-use crate::notice::Notice;
 use crate::report::{Condition, Report, report};
-use crate::style::{Cell, Style, columns, span};
+use holdfast_reconciler::site_requests::notice::Notice;
+use holdfast_terminal::nodes::{node_table, or_dash};
+use holdfast_terminal::style::{Cell, Style, columns, span};
 
 /// The text of `status`: the details of a single site, or one line for each of several.
 pub fn show(
@@ -94,7 +94,7 @@ fn maintenance_cell(r: &Report) -> Cell {
 
 /// Everything about one site.
 pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
-    let ago = |t: holdfast_crds::status::Time| span(now.as_second() - t.as_second());
+    let ago = |t: holdfast_crds::reports::status::Time| span(now.as_second() - t.as_second());
     let mut out = notices(r, style);
     let mut head = style.heading(&format!("{}/{}", r.namespace, r.name));
     for part in [
@@ -168,7 +168,7 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     for it in r
         .operations
         .iter()
-        .filter(|it| it.parent.is_none() && it.kind != holdfast_crds::operation::Kind::Proof)
+        .filter(|it| it.parent.is_none() && it.kind != holdfast_crds::operations::operation::Kind::Proof)
     {
         let progress =
             it.progress_at.map(|at| format!("  last progress {} ago", ago(at))).unwrap_or_default();
@@ -187,8 +187,8 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         out.push_str(&node_table(&r.nodes, style, now));
     }
     out.push_str(&gateways(r, style, now));
-    out.extend(r.federation.iter().map(|it| crate::federation::table(it, style, now)));
-    out.push_str(&crate::content::text(r, style, now));
+    out.extend(r.federation.iter().map(|it| crate::operations::federation::table(it, style, now)));
+    out.push_str(&crate::operations::content::text(r, style, now));
     out.push_str(&snapshots(r, style, now));
     out.push_str(&kept_volumes(r, style));
     if let Some(buckets) = &r.buckets {
@@ -368,13 +368,15 @@ Foreign=True Whatever (4m5s)
             condition("NodeLocalPoolsReady", "False", "NodeNotReady", "Node kn-3 is down"),
         ]});
         let mut site = site(&json!({}), &status);
-        site.notices.extend(crate::machines::down_by_status(&site));
+        site.notices.extend(holdfast_reconciler::site_requests::machines::down_by_status(&site));
         let text = show(&[site], &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.starts_with("objects/site-a: Node kn-3 is down\n"), "{text}");
         assert!(!text.contains("next: Wait") && !text.contains("holdfast verify"), "{text}");
         let lost = json!({"conditions": [condition("FullyReplicated", "False", "MetadataMayBeLost", "m")]});
         let lost = report(&cluster(&json!({}), &lost), &[]);
-        let down = lost.clone().with(&[Notice::new(crate::notice::Reason::NodeDown, "m")]);
+        let down = lost
+            .clone()
+            .with(&[Notice::new(holdfast_reconciler::site_requests::notice::Reason::NodeDown, "m")]);
         assert_eq!(down.conditions[0].next, lost.conditions[0].next);
     }
 
@@ -388,7 +390,10 @@ Foreign=True Whatever (4m5s)
         let stale = || {
             let mut site =
                 site(&json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-3"}), &status);
-            site.notices.push(Notice::new(crate::notice::Reason::OperatorNotRunning, "stopped"));
+            site.notices.push(Notice::new(
+                holdfast_reconciler::site_requests::notice::Reason::OperatorNotRunning,
+                "stopped",
+            ));
             site
         };
         let text = show(&[stale()], &[], None, false, Style::PLAIN, now()).unwrap();

@@ -1,7 +1,7 @@
 //! Decides whether the outcome that `wait` waits for is reached. A pure function of a site's objects.
 
-use holdfast_crds::conditions::{ConditionType, DisruptionReason};
-pub use holdfast_reconciler::client::verdict::*;
+use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason};
+pub use holdfast_reconciler::site_requests::verdict::*;
 
 use crate::cli::Goal;
 use crate::cluster::Site;
@@ -13,14 +13,14 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
     }
     match goal {
         Goal::Redundancy => redundancy(site),
-        Goal::Content => crate::content::verdict(site),
+        Goal::Content => crate::operations::content::verdict(site),
         Goal::Hold => hold(site),
         Goal::Release => release(site),
         Goal::Replacement => replacement(site),
-        Goal::Removal => crate::removal::verdict(site),
-        Goal::ReplaceDisk => crate::replace_disk::verdict(site),
-        Goal::Rebuild => crate::rebuild::verdict(site),
-        Goal::Factor => crate::factor::verdict(site),
+        Goal::Removal => crate::operations::removal::verdict(site),
+        Goal::ReplaceDisk => crate::operations::replace_disk::verdict(site),
+        Goal::Rebuild => crate::operations::rebuild::verdict(site),
+        Goal::Factor => crate::operations::factor::verdict(site),
         Goal::Restart => crate::diagnose::restart::verdict(site),
         Goal::Next => next(site),
     }
@@ -44,7 +44,7 @@ fn next(site: &Site) -> Verdict {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
     use holdfast_crds::names::annotation::cluster as key;
-    use holdfast_crds::v1beta2::GarageCluster;
+    use holdfast_crds::resources::v1beta2::GarageCluster;
     use serde_json::{Value, json};
 
     use super::*;
@@ -173,7 +173,7 @@ mod tests {
     fn the_next_machine_is_waited_for_until_it_may_go_and_not_where_none_ever_may() {
         let evaluated = |status: &str, reason: &str| {
             let mut site = with(&json!({}), "DisruptionAllowed", status, reason, json!({}));
-            site.spec.storage = Some(holdfast_crds::v1beta2::StorageTier::default());
+            site.spec.storage = Some(holdfast_crds::resources::v1beta2::StorageTier::default());
             evaluate(&site, Goal::Next)
         };
         assert_eq!(evaluated("True", "AllCaughtUp"), Verdict::Reached("AllCaughtUp: m".into()));

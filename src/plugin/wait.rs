@@ -6,14 +6,15 @@ use jiff::Timestamp;
 
 use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
-use crate::federation::TurnRequest;
 use crate::freshness::Checker;
+use crate::operations::federation::TurnRequest;
 use crate::refill::Refill;
 use crate::report::report;
-use crate::screen::{self, Screen};
-use crate::style::{Style, span};
 use crate::verdict::{Verdict, evaluate};
-use crate::{Failure, code, print};
+use crate::{Failure, print};
+use holdfast_terminal::code;
+use holdfast_terminal::screen::{self, Screen};
+use holdfast_terminal::style::{Style, span};
 
 /// The interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

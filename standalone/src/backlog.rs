@@ -10,7 +10,7 @@ use std::fmt;
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::TableSizes;
 use holdfast_reconciler::observe::{Core, HistoryStatus, evaluate};
-use holdfast_reconciler::proof::Workers;
+use holdfast_reconciler::operations::proof::Workers;
 
 use crate::observation::Observation;
 

@@ -1,9 +1,9 @@
 //! Messages for a node that cannot be queried: the cause and the fix (P43). Pure.
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::text::shell::quote;
 use holdfast_reconciler::garage::{Error, TlsError};
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_terminal::shell::quote;
 
 use crate::access::{Access, Address, Origin, noted};
 use crate::backlog;

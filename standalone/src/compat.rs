@@ -5,6 +5,8 @@
 use crate::Failure;
 use crate::session::{Reconciled, Session};
 
+pub use holdfast_terminal::{code, nodes, screen, style};
+
 pub use crate::evidence::StoredCondition as Said;
 pub use crate::session::Reconciled as Passed;
 

@@ -2,25 +2,27 @@
 
 use std::time::Instant;
 
-use holdfast_crds::conditions::{ContentReason as Reason, FullyReplicatedReason as RedundancyReason};
-use holdfast_crds::content::ContentProof;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::content::ContentProof;
+use holdfast_crds::reports::conditions::{
+    ContentReason as Reason, FullyReplicatedReason as RedundancyReason,
+};
+use holdfast_crds::reports::status::Time;
 use holdfast_reconciler::act::{Endpoints, Outcome};
-use holdfast_reconciler::content::{self, Condition, Input, Redundant};
-use holdfast_reconciler::proof::{self, Facts};
-use holdfast_terminal::disks;
+use holdfast_reconciler::operations::content::{self, Condition, Input, Redundant};
+use holdfast_reconciler::operations::proof::{self, Facts};
+use holdfast_terminal::{code, disks};
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::Failure;
 use crate::evidence::Record;
 use crate::health::Health;
 use crate::observation::Observation;
-use crate::screen::Screen;
 use crate::session::{Reconciled, Session, site};
-use crate::style::span;
 use crate::verify::{MAX_OUTAGE, ProofOptions, every, names};
-use crate::{Failure, code};
+use holdfast_terminal::screen::Screen;
+use holdfast_terminal::style::span;
 
 /// An unfinished proof starts again after this many seconds without a command. A scrub continues meanwhile, and can take days.
 const ABANDONED_AFTER: i64 = 7 * 86_400;

@@ -5,17 +5,18 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use holdfast_crds::content::ContentProof;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::node::Refill;
-use holdfast_crds::status::{Redundancy, Time};
-use holdfast_reconciler::proof::{Condition, PreviousCondition};
+use holdfast_crds::operations::content::ContentProof;
+use holdfast_crds::reports::status::{Redundancy, Time};
+use holdfast_crds::resources::node::Refill;
+use holdfast_reconciler::operations::proof::{Condition, PreviousCondition};
 use holdfast_terminal::progress::Fetched;
 use serde::{Deserialize, Serialize};
 
+use crate::Failure;
 use crate::replace::Replacing;
 use crate::run::Run;
-use crate::{Failure, code};
+use holdfast_terminal::code;
 
 pub use crate::compat::Said;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::observe::evaluate;
-use holdfast_reconciler::proof::Workers;
+use holdfast_reconciler::operations::proof::Workers;
 use holdfast_terminal::progress::{Fetched, Sample};
 
 use crate::observation::Observation;

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use holdfast_crds::health::MemberHealth;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::health;
+use holdfast_crds::reports::health::MemberHealth;
+use holdfast_crds::reports::status::Time;
 use holdfast_reconciler::observe::{Core, Partition};
-use holdfast_reconciler::proof::Facts;
+use holdfast_reconciler::operations::health;
+use holdfast_reconciler::operations::proof::Facts;
 use holdfast_terminal::disks::{Disks, Finding, Space};
 
 use crate::side_file;

@@ -1,7 +1,7 @@
 //! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `replace`, `status`, `may-stop` and
 //! `missing-blocks`.
 //!
-//! They use the operator's proof, [`holdfast_reconciler::proof`], with other inputs and other storage. Each step of a proof has
+//! They use the operator's proof, [`holdfast_reconciler::operations::proof`], with other inputs and other storage. Each step of a proof has
 //! four parts:
 //!
 //! 1. Observe which node answers at each address, what Garage reports, and whether a process restarted (`observation`, `run`).
@@ -37,15 +37,14 @@ mod watch;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use holdfast_crds::status::Time;
-use holdfast_reconciler::proof::Timings;
-pub use holdfast_terminal::{code, nodes, screen, style};
+use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::operations::proof::Timings;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::screen::Screen;
-use crate::style::Style;
+use holdfast_terminal::screen::Screen;
+use holdfast_terminal::style::Style;
 
-pub use crate::compat::look;
+pub use crate::compat::{code, look, nodes, screen, style};
 pub use crate::content::Content;
 
 /// The error of a command.

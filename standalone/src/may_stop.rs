@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::clock::Clock;
-use holdfast_reconciler::disruption::faults::{self, Fault};
+use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::controller_runtime::clock::Clock;
 use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_reconciler::proof::{Timings, Workers};
+use holdfast_reconciler::operations::disruption::faults::{self, Fault};
+use holdfast_reconciler::operations::proof::{Timings, Workers};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -30,7 +30,8 @@ use crate::session::{doubt, is_young, remember};
 use crate::status::verified_at;
 use crate::verify::{names, reached};
 use crate::watch::{Caught, Seen, Watch};
-use crate::{Failure, causes, code, missing_blocks};
+use crate::{Failure, causes, missing_blocks};
+use holdfast_terminal::code;
 
 /// Between two observations of one check.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::count;
+use holdfast_crds::text::units::count;
 use holdfast_reconciler::garage::BlockErrors;
 use holdfast_reconciler::garage::missing_blocks::{Call, Extent, Report, collect};
 use holdfast_reconciler::observe::evaluate;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, Secret, is_known_page};
 use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserved, Silence, observe_garage};
 use jiff::Timestamp;

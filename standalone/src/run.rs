@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use serde::{Deserialize, Serialize};
 
 /// The endpoint, as Garage names it on its metrics page.

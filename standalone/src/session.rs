@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::reports::status::{Phase, Redundancy, Time};
 use holdfast_reconciler::act::{Action, CallFailure, Endpoints, GarageCalls as _};
-use holdfast_reconciler::clock::{Clock, TOLERANCE};
+use holdfast_reconciler::controller_runtime::clock::{Clock, TOLERANCE};
 use holdfast_reconciler::garage::Http;
-use holdfast_reconciler::last_check::may_launch;
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_reconciler::proof::{
+use holdfast_reconciler::operations::last_check::may_launch;
+use holdfast_reconciler::operations::proof::{
     self, Busy, Condition, LaunchOutcome, Member, PodFacts, Settings, Site, Timings, after_launch,
 };
 use jiff::Timestamp;
@@ -17,7 +17,8 @@ use jiff::Timestamp;
 use crate::access::{Access, Flags};
 use crate::evidence::{Record, Store, StoredCondition, place};
 use crate::observation::{Observation, observe_once};
-use crate::{Failure, code, discovery, fetched, run};
+use crate::{Failure, discovery, fetched, run};
+use holdfast_terminal::code;
 
 pub use crate::compat::Passed;
 
@@ -157,8 +158,8 @@ impl Session {
 
 fn no_storage_condition() -> Condition {
     Condition {
-        status: holdfast_crds::conditions::ConditionStatus::Unknown,
-        reason: holdfast_crds::conditions::FullyReplicatedReason::NotObserved,
+        status: holdfast_crds::reports::conditions::ConditionStatus::Unknown,
+        reason: holdfast_crds::reports::conditions::FullyReplicatedReason::NotObserved,
         message: "the cluster has no storage".to_owned(),
     }
 }

@@ -4,17 +4,17 @@
 //! them, before anything is changed.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::node::Refill;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::Refill;
+use holdfast_crds::text::shell::quote;
 use holdfast_reconciler::garage::{Client, Error};
-use holdfast_reconciler::site::speed::single::{self, Pacer};
-use holdfast_terminal::shell::quote;
+use holdfast_reconciler::site::runtime::speed::single::{self, Pacer};
 use jiff::Timestamp;
 
 use crate::Failure;
 use crate::observation::{Observation, observe_once};
-use crate::screen::Screen;
 use crate::session::Session;
+use holdfast_terminal::screen::Screen;
 
 /// Controls the speed of one node.
 #[derive(Debug)]

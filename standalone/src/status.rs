@@ -6,16 +6,16 @@ pub(crate) mod prometheus;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Phase, Time};
-use holdfast_crds::units::decimal_size;
-use holdfast_reconciler::clock::Clock;
-use holdfast_reconciler::disruption::faults::{self, Fault};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::status::{Phase, Time};
+use holdfast_crds::text::units::decimal_size;
+use holdfast_reconciler::controller_runtime::clock::Clock;
 use holdfast_reconciler::garage::Version;
 use holdfast_reconciler::observe::evaluate::DatabaseFault;
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
+use holdfast_reconciler::operations::disruption::faults::{self, Fault};
+use holdfast_reconciler::operations::proof::{self, Settings, Timings, Workers};
 use holdfast_terminal::buckets::Buckets;
 use holdfast_terminal::disks::{self, Disks, Finding};
 use serde::Serialize;
@@ -28,10 +28,10 @@ use crate::health::Health;
 use crate::observation::Observation;
 use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
-use crate::style::{Cell, Style, columns};
 use crate::verify::{names, operated, reached};
 use crate::watch::{Caught, Seen, Watch};
 use crate::{Failure, backlog, causes, cli, missing_blocks, speed};
+use holdfast_terminal::style::{Cell, Style, columns};
 
 /// A cluster at one moment.
 #[derive(Debug, Serialize)]
@@ -234,7 +234,7 @@ fn evaluate_proof(
     let site = site(&record, observation, access, doubt);
     let step = proof::step(&site, &observation.garage, record.redundancy.as_ref(), now, &Settings::default());
     let Some(condition) = step.condition else { return not("the cluster has no storage".to_owned()) };
-    let stands = condition.status == holdfast_crds::conditions::ConditionStatus::True;
+    let stands = condition.status == holdfast_crds::reports::conditions::ConditionStatus::True;
     let when = verified_at.map(|at| {
         if stands {
             format!(" (at {at}; only a new proof detects data lost since then)")

@@ -6,12 +6,12 @@ mod open;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, Phase, Time};
+use holdfast_crds::reports::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
+use holdfast_crds::reports::status::{DeferReason, Phase, Time};
+use holdfast_reconciler::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
 use holdfast_reconciler::observe::evaluate;
-use holdfast_reconciler::proof::{self, Condition, Settings, Timings};
-use holdfast_reconciler::requeue::{ACTIVE, AFTER_ACTION};
+use holdfast_reconciler::operations::proof::{self, Condition, Settings, Timings};
 use holdfast_terminal::progress::{self, Progress};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -23,12 +23,13 @@ pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
 use crate::access::Access;
 use crate::cli::Verify;
 use crate::evidence::Record;
-use crate::nodes::{Member, Node, State, nodes};
 use crate::observation::Observation;
-use crate::screen::{self, Screen};
 use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
-use crate::style::span;
-use crate::{Content, Failure, backlog, code, content, fetched, missing_blocks};
+use crate::{Content, Failure, backlog, content, fetched, missing_blocks};
+use holdfast_terminal::code;
+use holdfast_terminal::nodes::{Member, Node, State, nodes};
+use holdfast_terminal::screen::{self, Screen};
+use holdfast_terminal::style::span;
 
 /// A failure must persist this long.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);

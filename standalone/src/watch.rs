@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use holdfast_crds::disruption::Disruption;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::disruption;
+use holdfast_crds::reports::disruption::Disruption;
+use holdfast_crds::reports::status::Time;
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_reconciler::proof::{Facts, Member, PodFacts, Settings, Site, Timings};
+use holdfast_reconciler::operations::disruption;
+use holdfast_reconciler::operations::proof::{Facts, Member, PodFacts, Settings, Site, Timings};
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;

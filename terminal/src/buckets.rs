@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use holdfast_crds::buckets::Usage;
-use holdfast_crds::conditions::QuotaReason;
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::units::{binary_size, count};
+use holdfast_crds::reports::conditions::QuotaReason;
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::text::units::{binary_size, count};
 use serde::Serialize;
 
 use crate::style::{Cell, Style, columns};

@@ -1,10 +1,10 @@
 //! The disks of each storage node: their space, their corrupt blocks and their scrubs, and what an administrator should do. Pure.
 
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::health::{MemberHealth, NEARLY_FULL_PERCENT, SCRUB_WORKER, ScrubState};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
-use holdfast_crds::units::{count, decimal_size};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::health::{MemberHealth, NEARLY_FULL_PERCENT, SCRUB_WORKER, ScrubState};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::units::{count, decimal_size};
 use serde::Serialize;
 
 use crate::style::{Cell, Style, columns, span};
@@ -180,7 +180,7 @@ pub const WHY_CONTENT: &str =
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use holdfast_crds::health::FailingWorker;
+    use holdfast_crds::reports::health::FailingWorker;
 
     use super::*;
 

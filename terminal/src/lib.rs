@@ -6,7 +6,7 @@ pub mod disks;
 pub mod nodes;
 pub mod progress;
 pub mod screen;
-pub use holdfast_crds::shell;
+pub use holdfast_crds::text::shell;
 pub mod style;
 
 use std::time::Duration;

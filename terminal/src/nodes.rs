@@ -1,8 +1,8 @@
 //! A cluster's nodes and their progress in the proof, as data and as a table.
 
-use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, NodeStage, Phase, Redundancy, Scope, Time, Verification};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::status::{DeferReason, NodeStage, Phase, Redundancy, Scope, Time, Verification};
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::count;
+use holdfast_crds::text::units::count;
 use serde::{Deserialize, Serialize};
 
 use crate::screen::Screen;

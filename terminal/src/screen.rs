@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};
 
-use holdfast_crds::status::{Phase, Time};
+use holdfast_crds::reports::status::{Phase, Time};
 use jiff::Timestamp;
 
 use crate::nodes::{Node, node_table};

@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 
 use anstyle::AnsiColor;
-use holdfast_crds::explain::Urgency;
+use holdfast_crds::reports::explain::Urgency;
 
 /// The formatting that an output supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-use holdfast_crds::conditions::{
+use holdfast_crds::reports::conditions::{
     ConditionType, ContentReason, FullyReplicatedReason, PoolsReason, RebuildReason, RemovalReason,
 };
-use holdfast_crds::status::{ServiceOperation, ServicePhase};
+use holdfast_crds::reports::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
 use holdfast_tests::chart::{EVERYTHING, SKIP_MISSING_TOOLS, built, of_kind, template};
 use holdfast_tests::markdown::anchors;
@@ -207,13 +207,13 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
                 || ContentReason::ALL.iter().any(|r| r.as_str() == w)
                 || RebuildReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
-                || holdfast_crds::conditions::GatewayReason::ALL.iter().any(|r| r.as_str() == w)
-                || holdfast_crds::conditions::FederationReason::ALL.iter().any(|r| r.as_str() == w)
+                || holdfast_crds::reports::conditions::GatewayReason::ALL.iter().any(|r| r.as_str() == w)
+                || holdfast_crds::reports::conditions::FederationReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());
         check("operation", &|w| {
             serde_json::from_value::<ServiceOperation>(word(w)).is_ok()
-                || holdfast_crds::operation::Kind::ALL.iter().any(|kind| kind.word() == w)
+                || holdfast_crds::operations::operation::Kind::ALL.iter().any(|kind| kind.word() == w)
         });
     }
     assert!(seen >= 10, "{seen}");

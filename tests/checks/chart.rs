@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_reconciler::caches;
+use holdfast_reconciler::site_objects::caches;
 use holdfast_tests::bed::tools::chart;
 use holdfast_tests::chart::{EVERYTHING, of_kind, package, template, template_of};
 use serde_json::{Value, json};

@@ -442,17 +442,17 @@ fn convert_there_and_back_is_the_same_in_yaml_and_in_json() {
 #[test]
 fn crds_merge_keeps_another_operators_strings_as_strings_for_kubectl() {
     let ours = text(&run(&["crds"], "").stdout);
-    let (_, theirs) = holdfast_crds::manifest::read(&ours);
+    let (_, theirs) = holdfast_crds::text::manifest::read(&ours);
     let mut theirs = theirs[0].content.as_ref().unwrap().to_value();
     let words = json!(["on", "off", "yes", "n", "1e3", "0x1f", "~", "012"]);
     let schema = &mut theirs["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
     schema["properties"]["theirs"] = json!({"type": "string", "enum": words});
-    for input in [theirs.to_string(), holdfast_crds::manifest::to_yaml(&theirs)] {
+    for input in [theirs.to_string(), holdfast_crds::text::manifest::to_yaml(&theirs)] {
         let merged = run(&["crds", "merge", "-f", "-"], &input);
         assert_eq!(merged.status.code(), Some(0), "{}", text(&merged.stderr));
         let merged = text(&merged.stdout);
         // Read as kubectl reads it.
-        let (_, read) = holdfast_crds::manifest::read(&merged);
+        let (_, read) = holdfast_crds::text::manifest::read(&merged);
         let read = read[0].content.as_ref().unwrap().to_value();
         let schema = &read["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
         assert_eq!(schema["properties"]["theirs"]["enum"], words);

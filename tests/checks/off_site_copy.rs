@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use holdfast_crds::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
 use holdfast_tests::bed::tools::workspace;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::json::{self, Text};
+use holdfast_crds::text::json::{self, Text};
 use holdfast_crds::validate::{
     self, Fact, Kind, Lookup, Operation, Request, Rule, Sent, SentCluster, SentNode, Unreadable, Verdict,
     Version,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::resources::node::GarageNode;
 use kube::Resource as _;
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;

@@ -1,7 +1,7 @@
-//! The conversion route. It runs `holdfast_crds::convert` on bytes, and converts long lists outside the serving threads.
+//! The conversion route. It runs `holdfast_crds::resources::convert` on bytes, and converts long lists outside the serving threads.
 
 use bytes::Bytes;
-use holdfast_crds::convert::review::{self, Answered};
+use holdfast_crds::resources::convert::review::{self, Answered};
 use tokio::time::Instant;
 
 use crate::limits::Share;

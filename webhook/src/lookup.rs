@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt};
 use holdfast_crds::buckets::{Catalog, Needs};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Member, Parent, StoredSite};
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! Warns about spec fields that the operator does not run (V40). This route allows every request.
 
-use holdfast_crds::json::{self, Raw, Text};
-use holdfast_crds::support;
+use holdfast_crds::resources::support;
+use holdfast_crds::text::json::{self, Raw, Text};
 use holdfast_crds::validate::Verdict;
 use serde::Deserialize;
 use serde_json::Value;

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
-use crate::schema;
-use crate::status::Time;
-use crate::units::Quantity;
+use crate::reports::status::Time;
+use crate::resources::schema;
+use crate::text::units::Quantity;
 
 /// The desired state of a bucket.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

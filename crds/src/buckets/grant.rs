@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::set;
-use crate::schema;
+use crate::resources::schema;
 
 /// Allows objects in other namespaces to refer to objects in this one.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -9,10 +9,10 @@ use super::names::{
     RESOLVED_IMPORT,
 };
 use super::{BucketTarget, GarageBucket, GarageKey, Object, SecretTemplate, set};
-use crate::conditions::{AccessReason, ConditionType};
 use crate::ids::Quoted;
 use crate::names::PREFIX;
-use crate::units::DurationText;
+use crate::reports::conditions::{AccessReason, ConditionType};
+use crate::text::units::DurationText;
 
 const OF_A_BUCKET: [&str; 3] = [ACCEPT_DRIFT, CLEANUP_UPLOADS, CLEANUP_OLDER_THAN];
 const OF_A_KEY: [&str; 4] = [ACCEPT_DRIFT, NEW_KEY, REPLACEMENT_NONCE, RESOLVED_IMPORT];

@@ -10,9 +10,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{BucketDeletionPolicy, ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
-use crate::schema;
-use crate::status::Time;
-use crate::units::{DurationText, InvalidUnit};
+use crate::reports::status::Time;
+use crate::resources::schema;
+use crate::text::units::{DurationText, InvalidUnit};
 
 /// The desired state of an access key.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

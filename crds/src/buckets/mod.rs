@@ -29,7 +29,7 @@ pub use references::{Needs, consent_step};
 pub use usage::Usage;
 pub use validate::{Object, Problem, Rule, check_bucket, check_grant, check_key, check_key_material};
 
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// The namespace and name of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -116,7 +116,7 @@ pub struct ClusterReference {
     pub namespace: Option<String>,
     /// Not supported. Do not set it.
     #[serde(default)]
-    #[schemars(schema_with = "crate::schema::object")]
+    #[schemars(schema_with = "crate::resources::schema::object")]
     pub kube_config_secret_ref: Option<serde_json::Value>,
 }
 

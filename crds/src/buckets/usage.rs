@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use serde::Serialize;
 
 use super::GarageBucket;
-use crate::conditions::{Condition, QuotaReason};
-use crate::units::{binary_size, count};
+use crate::reports::conditions::{Condition, QuotaReason};
+use crate::text::units::{binary_size, count};
 
 /// From this percentage on, a quota is nearly reached.
 const NEARLY: u64 = 90;
@@ -155,7 +155,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::conditions::QuotaReason::{BelowQuota, QuotaNearlyReached, QuotaReached};
+    use crate::reports::conditions::QuotaReason::{BelowQuota, QuotaNearlyReached, QuotaReached};
 
     #[test]
     fn a_quota_is_reached_when_the_next_usual_write_would_exceed_it() {

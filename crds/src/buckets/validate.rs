@@ -12,9 +12,9 @@ use super::{
     BucketScope, Catalog, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantFrom, ImportKey,
     LifecycleRule, Name, SecretTemplate, ToKind, namespace_of, set,
 };
-use crate::conditions::{ConditionType, RecoveryReason};
 use crate::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use crate::names::PREFIX;
+use crate::reports::conditions::{ConditionType, RecoveryReason};
 
 /// An admission rule of buckets, keys and grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ mod member;
 
 pub use self::member::{MemberName, MemberRef};
 pub use crate::compat::Pair;
-pub use crate::requests::{HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
+pub use crate::operations::requests::{HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
 
 /// Why a value could not be read. Its text names the rule and the offending value, and says how to write it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -8,7 +8,7 @@ use super::report::{self, Level};
 use super::subject::{Parsed, contains_placeholder};
 use crate::buckets::ignored::Place;
 use crate::buckets::{Object, Problem, Rule};
-use crate::manifest::has_placeholder;
+use crate::text::manifest::has_placeholder;
 use crate::validate::Fact;
 
 /// Parses the object, and reports what it asks for and does not get.

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::manifest::{Data, Node, has_placeholder};
+use crate::text::manifest::{Data, Node, has_placeholder};
 
 /// The result of a rule for a mapping in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,14 +8,14 @@ use super::kustomize::Role;
 use super::sites::Site;
 use super::subject::Parsed;
 use super::{Severity, Subject, snapshots};
-use crate::convert::{Problem, Version, convert_value};
-use crate::extras;
 use crate::ids::Quoted;
-use crate::manifest::{Node, Position, has_placeholder};
 use crate::names::annotation::cluster as key;
 use crate::names::overlap;
-use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest, RequestKind};
-use crate::spec::PodFields;
+use crate::operations::requests::{Acknowledgement, HoldRequest, ReplaceRequest, RequestKind};
+use crate::resources::convert::{Problem, Version, convert_value};
+use crate::resources::extras;
+use crate::resources::spec::PodFields;
+use crate::text::manifest::{Node, Position, has_placeholder};
 use crate::validate::{
     About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
     Subject as AdmissionSubject, findings, stored_requests,
@@ -75,7 +75,7 @@ pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
                     continue;
                 }
                 // `sites` reports the version, also of a site that admission does not see.
-                if warning.text.ends_with(crate::version::UNTESTED) {
+                if warning.text.ends_with(crate::text::version::UNTESTED) {
                     continue;
                 }
                 subject.add(position(subject, warning.about), Severity::Warning, "V13", warning.text);

@@ -7,9 +7,9 @@ use super::kustomize::Role;
 use super::report::Level;
 use super::subject::{Parsed, Place};
 use crate::buckets::{GarageBucket, GarageKey, Name, Object, set};
-use crate::claims::Volumes;
 use crate::ids::Quoted;
-use crate::manifest::has_placeholder;
+use crate::storage::claims::Volumes;
+use crate::text::manifest::has_placeholder;
 
 /// Something that only one object can have.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -18,8 +18,8 @@ use crate::buckets::{
     Needs, Object, Problem, Rule, ToKind,
 };
 use crate::ids::Quoted;
-use crate::manifest::{Node, has_placeholder};
 use crate::names::GROUP;
+use crate::text::manifest::{Node, has_placeholder};
 
 /// The label that Kubernetes sets on every namespace.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";

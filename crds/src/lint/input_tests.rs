@@ -7,7 +7,7 @@ use rstest::rstest;
 
 use super::*;
 use crate::buckets::{Name, Object};
-use crate::manifest::read;
+use crate::text::manifest::read;
 
 const ID: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 const ADMIN: &str = "admin: {adminTokenSecretRef: {name: admin, key: token}}";

@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use super::report::RENDER;
 use super::{Severity, Source, Subject};
 use crate::ids::is_dns_subdomain;
-use crate::manifest::{Node, read};
+use crate::text::manifest::{Node, read};
 
 /// The names under which Kustomize looks for its file in a directory.
 pub const KUSTOMIZATION_FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];

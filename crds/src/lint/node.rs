@@ -3,8 +3,8 @@
 use super::Subject;
 use super::cluster::report;
 use super::subject::Parsed;
-use crate::convert::Version;
 use crate::names::annotation::node::RECOVERY_PIN;
+use crate::resources::convert::Version;
 use crate::validate::{
     About, Change, Fact, Findings, Kind, Lookup, Member, NodeView, Operation, Parent, Request,
     Subject as AdmissionSubject, findings,

@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSche
 
 use super::kustomize::Role;
 use super::{Severity, Subject};
-use crate::manifest::{Data, Node, Position};
+use crate::text::manifest::{Data, Node, Position};
 
 /// The name of the rule in a report.
 pub(super) const RULE: &str = "null";

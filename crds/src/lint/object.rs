@@ -5,9 +5,9 @@ use super::report::Level;
 use super::{Severity, Subject, buckets, cluster, node, nulls, schema, source, support};
 use crate::buckets::Object;
 use crate::ids::Quoted;
-use crate::manifest::{Node, Position};
 use crate::names::{GROUP, ONE_SHOT, PREFIX, annotation, meant_kind};
-use crate::requests::RequestKind;
+use crate::operations::requests::RequestKind;
+use crate::text::manifest::{Node, Position};
 use crate::validate::{Refusal, Rule};
 
 const COSI_GROUP: &str = "objectstorage.k8s.io";

@@ -7,7 +7,7 @@ use super::subject::{Parsed, is_known, may_be_same};
 use super::{Severity, Subject};
 use crate::buckets::{Name, Object, Referrer as _, ToKind};
 use crate::ids::Quoted;
-use crate::manifest::has_placeholder;
+use crate::text::manifest::has_placeholder;
 use crate::validate::Fact;
 
 const RULE: &str = "reference";

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use crate::manifest::Position;
-use crate::units::count;
+use crate::text::manifest::Position;
+use crate::text::units::count;
 use crate::validate::Rule;
 
 /// In the place of rules: a value that is filled in later.

@@ -15,10 +15,10 @@ use serde_json::Value;
 use super::cel::{self, Holds};
 use super::report::Level;
 use super::{Severity, Subject, nulls};
-use crate::convert::fields::FLAT;
-use crate::crd;
 use crate::ids::Quoted;
-use crate::manifest::{Data, Node, has_placeholder};
+use crate::resources::convert::fields::FLAT;
+use crate::resources::crd;
+use crate::text::manifest::{Data, Node, has_placeholder};
 
 struct Known {
     kind: String,
@@ -251,7 +251,7 @@ fn shown(node: &Node) -> String {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
     use super::*;
-    use crate::manifest::Position;
+    use crate::text::manifest::Position;
 
     fn each(schema: &JSONSchemaProps, see: &mut dyn FnMut(&JSONSchemaProps)) {
         see(schema);

@@ -7,13 +7,13 @@ use super::report::Level;
 use super::subject::{Parsed, may_be_same};
 use super::{Severity, Subject, nulls};
 use crate::buckets::{Name, Object};
-use crate::claims::slot_name;
 use crate::ids::Quoted;
-use crate::manifest::{Data, Node};
-use crate::spec::DatabaseEngine;
-use crate::units::count;
+use crate::resources::spec::DatabaseEngine;
+use crate::storage::claims::slot_name;
+use crate::text::manifest::{Data, Node};
+use crate::text::units::count;
+use crate::text::version::{self, Version};
 use crate::validate::ClusterView;
-use crate::version::{self, Version};
 
 const VERSION_RULE: &str = "Garage version";
 const IMAGE: [&str; 2] = ["spec", "image"];

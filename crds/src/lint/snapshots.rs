@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::kustomize::Role;
 use super::{Severity, Subject};
-use crate::manifest::has_placeholder;
-use crate::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, refusal};
+use crate::reports::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, refusal};
+use crate::text::manifest::has_placeholder;
 use crate::validate::{ClusterView, Fact};
 
 const RULE: &str = "snapshots";

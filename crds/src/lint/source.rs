@@ -8,7 +8,7 @@ use regex_lite::Regex;
 use super::kustomize::{self, Patches, Role};
 use super::report::{Graded, Level, RENDER};
 use super::{Outcome, Severity, Subject, object};
-use crate::manifest::{Node, Position, SyntaxError, objects, read};
+use crate::text::manifest::{Node, Position, SyntaxError, objects, read};
 
 const START: Position = Position { line: 1, column: 1 };
 const NO_MANIFEST: &str = "no manifest";

@@ -10,8 +10,8 @@ use super::report::{self, Graded, Level};
 use super::sites::Site;
 use super::{Live, Offline, Outcome, Severity, Source, Unchecked, nulls};
 use crate::buckets::Object;
-use crate::manifest::{Data, Node, Position, has_placeholder};
 use crate::names::GROUP;
+use crate::text::manifest::{Data, Node, Position, has_placeholder};
 use crate::validate::{Fact, Member, Refusal, Rule};
 
 /// The object being linted.

@@ -3,7 +3,7 @@
 use super::kustomize::{self, Role};
 use super::report::Level;
 use super::{Severity, Subject};
-use crate::support::{Values, unsupported};
+use crate::resources::support::{Values, unsupported};
 use crate::validate::unit_slips;
 
 pub(super) fn warn(subject: &mut Subject<'_>) {

@@ -8,8 +8,8 @@ use std::path::Path;
 use serde_json::json;
 
 use super::*;
-use crate::convert::{Version, convert_value};
-use crate::manifest::read;
+use crate::resources::convert::{Version, convert_value};
+use crate::text::manifest::read;
 
 fn fixtures() -> Vec<(String, String)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/lint");

@@ -38,7 +38,7 @@ pub struct HostPathClaim {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::lenient::empty_as_none"
+        deserialize_with = "crate::text::lenient::empty_as_none"
     )]
     pub garage_node_id: Option<NodeId>,
     /// One way: this member is being drained and never activated again under this claim.

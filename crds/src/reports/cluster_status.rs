@@ -1,5 +1,5 @@
 //! The fields of a GarageCluster's status that the operator writes or reads. The operator's own additions are in
-//! [`status`](crate::status).
+//! [`status`](crate::reports::status).
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,20 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::claims::GroupMember;
-use crate::content::{self, ContentProof};
-use crate::disruption::{self, Disruption};
-use crate::factor::FactorChange;
-use crate::health::{self, MemberHealth};
-use crate::rebuild::{self, MemberRebuild};
-use crate::removal::{self, MemberRemoval};
-use crate::replace_disk::KeptRecord;
-use crate::rollout::{self, MemberRollout};
-use crate::rpc_secret::{self, RpcSecretChange};
-use crate::running::RunningConfig;
-use crate::schema;
-use crate::status::{NodeLocalService, Redundancy, SpentRequests, Time};
-use crate::units::Quantity;
+use crate::operations::content::{self, ContentProof};
+use crate::operations::factor::FactorChange;
+use crate::operations::rebuild::{self, MemberRebuild};
+use crate::operations::removal::{self, MemberRemoval};
+use crate::operations::replace_disk::KeptRecord;
+use crate::operations::rollout::{self, MemberRollout};
+use crate::operations::rpc_secret::{self, RpcSecretChange};
+use crate::reports::disruption::{self, Disruption};
+use crate::reports::health::{self, MemberHealth};
+use crate::reports::running::RunningConfig;
+use crate::reports::status::{NodeLocalService, Redundancy, SpentRequests, Time};
+use crate::resources::schema;
+use crate::storage::claims::GroupMember;
+use crate::text::units::Quantity;
 
 /// The observed state of a GarageCluster. It is the same in both versions.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -144,12 +144,20 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rpc_secret::read")]
     pub rpc_secret_change: Option<RpcSecretChange>,
     /// The sites of the federation, and their turn. Set only on a federated site.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::federation::read")]
-    pub federation: Option<crate::federation::Federation>,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::operations::federation::read"
+    )]
+    pub federation: Option<crate::operations::federation::Federation>,
     /// The state of each gateway, and the roles that belong to them.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::gateways::read")]
-    #[schemars(schema_with = "crate::schema::object")]
-    pub gateways: Option<Box<crate::gateways::Gateways>>,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::operations::gateways::read"
+    )]
+    #[schemars(schema_with = "crate::resources::schema::object")]
+    pub gateways: Option<Box<crate::operations::gateways::Gateways>>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,
@@ -393,7 +401,7 @@ mod tests {
             "nodeStage": "Blocks", "launches": 2, "quietSince": "2026-11-30T01:00:00Z",
             "incarnations": { "0f".repeat(32): { "podUid": "u", "restartCount": 1 } },
         } });
-        let read: crate::status::Verification = serde_json::from_value(written.clone()).unwrap();
+        let read: crate::reports::status::Verification = serde_json::from_value(written.clone()).unwrap();
         assert!(!read.evidence.as_ref().unwrap().unrecognized);
         assert_eq!(serde_json::to_value(read).unwrap(), written);
     }
@@ -401,7 +409,7 @@ mod tests {
     #[test]
     fn absent_evidence_is_absent_and_no_marker() {
         for verification in [json!({ "phase": "Idle" }), json!({ "phase": "Idle", "evidence": null })] {
-            let read: crate::status::Verification = serde_json::from_value(verification).unwrap();
+            let read: crate::reports::status::Verification = serde_json::from_value(verification).unwrap();
             assert_eq!(read.evidence, None);
         }
     }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// One local storage node's metadata database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +21,7 @@ pub struct DatabaseRecord {
     pub data_used: Option<i64>,
     /// The exact counts as last seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "crate::schema::object")]
+    #[schemars(schema_with = "crate::resources::schema::object")]
     pub latest: Option<Counts>,
     /// Set while its metadata may be lost.
     #[serde(skip_serializing_if = "Option::is_none")]

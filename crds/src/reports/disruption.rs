@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
-use crate::schema;
-use crate::status::Time;
+use crate::reports::status::Time;
+use crate::resources::schema;
 
 /// An entry of [`Disruption::runs`]. The operator records it, and the plugin compares it with the live Pods.
 pub fn run_hash(pod_uid: &str, restarts: impl std::fmt::Display, boot_id: &str) -> String {
@@ -83,7 +83,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use serde_json::json;
 
-    use crate::cluster_status::GarageClusterStatus;
+    use crate::reports::cluster_status::GarageClusterStatus;
 
     #[test]
     fn a_record_of_another_release_counts_as_none_and_hides_nothing_else() {

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
-use crate::status::Time;
+use crate::reports::status::Time;
 
 const DAY: i64 = 86_400;
 /// Garage begins a scrub 25 to 35 days after the last one has ended. This leaves ten days for the scrub itself.

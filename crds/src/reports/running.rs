@@ -6,9 +6,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::factor::FactorRequest;
 use crate::names::annotation::cluster::RAISE_FACTOR;
-use crate::spec::ReplicationSpec;
+use crate::operations::factor::FactorRequest;
+use crate::resources::spec::ReplicationSpec;
 
 /// The settings that the members run with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

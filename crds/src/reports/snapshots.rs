@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{NodeId, Quoted};
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// The interval of a new site whose spec sets none.
 pub const DEFAULT_INTERVAL: &str = "6h";

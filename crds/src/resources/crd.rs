@@ -12,9 +12,11 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
+use crate::buckets;
 use crate::names::GROUP;
-use crate::schema::without_descriptions;
-use crate::{buckets, manifest, node, v1beta1, v1beta2};
+use crate::resources::schema::without_descriptions;
+use crate::resources::{node, v1beta1, v1beta2};
+use crate::text::manifest;
 
 /// Why a definition could not be built: a defect of this crate, which its tests exclude.
 #[derive(Debug, thiserror::Error)]

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::ids::Quoted;
-use crate::spec::PodFields;
+use crate::resources::spec::PodFields;
 
 /// Containers of the operators.
 const CONTAINERS: [&str; 3] = ["garage", "postpone-lifecycle", "purge-cluster-layout"];

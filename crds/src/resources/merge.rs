@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::crd::{self, CrdError};
 use crate::names::GROUP;
+use crate::resources::crd::{self, CrdError};
 
 /// Why definitions could not be merged.
 #[derive(Debug, thiserror::Error)]

@@ -9,19 +9,19 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::claims::BoundVolumes;
 #[allow(deprecated)]
 pub use crate::compat::says_suspended;
 use crate::ids::{MemberName, NodeId};
 use crate::names::annotation;
-use crate::requests::RemovalRequestKind;
-use crate::schema;
-use crate::snapshots::Snapshots;
-use crate::spec::{
+use crate::operations::requests::RemovalRequestKind;
+use crate::reports::snapshots::Snapshots;
+use crate::reports::status::Time;
+use crate::resources::schema;
+use crate::resources::spec::{
     LocalSecretRef, LoggingSpec, MaintenanceSpec, PodFields, RefillSpeed, SecretKeyRef, ZoneFrom,
 };
-use crate::status::Time;
-use crate::units::Quantity;
+use crate::storage::claims::BoundVolumes;
+use crate::text::units::Quantity;
 
 /// The desired state of a GarageNode.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -47,7 +47,7 @@ pub struct GarageNodeSpec {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::lenient::empty_as_none"
+        deserialize_with = "crate::text::lenient::empty_as_none"
     )]
     #[schemars(with = "Option<String>", regex(pattern = r"^[0-9a-fA-F]{64}$"))]
     pub node_id: Option<NodeId>,
@@ -194,7 +194,7 @@ pub struct GarageNodeStatus {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::lenient::empty_as_none"
+        deserialize_with = "crate::text::lenient::empty_as_none"
     )]
     #[schemars(with = "Option<String>")]
     pub node_id: Option<NodeId>,
@@ -406,7 +406,7 @@ impl GarageNode {
         self.annotation(kind.key()).filter(|value| RemovalRequestKind::is_set(value))
     }
 
-    /// Names the first annotation of a removal that is set. Unless [`crate::removal::is_ours`], it means that another operator
+    /// Names the first annotation of a removal that is set. Unless [`crate::operations::removal::is_ours`], it means that another operator
     /// is removing the member.
     pub fn removal_annotation(&self) -> Option<&'static str> {
         RemovalRequestKind::all()

@@ -7,11 +7,11 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use serde_json::Value;
 
 use crate::buckets::names as buckets;
-use crate::conditions::ConditionType;
-use crate::crd::{self, CrdError};
-use crate::explain::{TABLE, condition_meaning};
 use crate::names::annotation::{cluster, node};
-use crate::requests::{RemovalRequestKind, RequestKind};
+use crate::operations::requests::{RemovalRequestKind, RequestKind};
+use crate::reports::conditions::ConditionType;
+use crate::reports::explain::{TABLE, condition_meaning};
+use crate::resources::crd::{self, CrdError};
 
 /// The annotations that are not in the table of requests: key, value, meaning.
 const ANNOTATIONS: &[(&str, &str, &str)] = &[
@@ -185,7 +185,7 @@ pub fn pages() -> Result<Vec<(String, String)>, CrdError> {
         ("reference/conditions.md".to_owned(), conditions_page()),
         (
             "reference/supported-fields.md".to_owned(),
-            heading("Supported fields") + &crate::support::section(),
+            heading("Supported fields") + &crate::resources::support::section(),
         ),
     ];
     let member = " The fields of `spec.storage` mean the same as in a GarageCluster. A volume can \
@@ -207,7 +207,7 @@ pub fn pages() -> Result<Vec<(String, String)>, CrdError> {
         pages.push((path, kind_page(&definition, &format!("{subject}.{note}"))?));
     }
     index.push_str("| [Operations](reference/operations.md) | Which operation may start beside which |\n");
-    pages.push(("reference/operations.md".to_owned(), crate::operation::reference_page()));
+    pages.push(("reference/operations.md".to_owned(), crate::operations::operation::reference_page()));
     pages.insert(0, ("reference.md".to_owned(), index));
     Ok(pages)
 }

@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::schema;
-pub use crate::spec::*;
-pub use crate::status::GarageClusterStatus;
+pub use crate::reports::status::GarageClusterStatus;
+use crate::resources::schema;
+pub use crate::resources::spec::*;
 
 /// The desired state of a GarageCluster with a single tier.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@
 //! One unreadable object must not hide the others in a list or watch. So list and watch `DeserializeGuard<GarageCluster>`
 //! (kube's error boundary), report the unreadable object by name, and do not act on it. The types are lenient where the
 //! schema cannot validate: quantities and durations are parsed when they are used, unknown evidence becomes a marker
-//! ([`Evidence::unrecognized`](crate::status::Evidence)), and another operator's `storageDrain`, `storageRollout` and
+//! ([`Evidence::unrecognized`](crate::reports::status::Evidence)), and another operator's `storageDrain`, `storageRollout` and
 //! `factorMigration` accept any JSON.
 
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
@@ -15,12 +15,12 @@ use serde_json::Value;
 
 use crate::ids::{NodeId, PoolName};
 use crate::names::{ClusterId, annotation};
-use crate::rollout::RenewedMember;
-use crate::schema;
-pub use crate::spec::*;
-pub use crate::status::GarageClusterStatus;
-use crate::status::{NodeLocalService, ServicePhase};
-use crate::units::Quantity;
+use crate::operations::rollout::RenewedMember;
+pub use crate::reports::status::GarageClusterStatus;
+use crate::reports::status::{NodeLocalService, ServicePhase};
+use crate::resources::schema;
+pub use crate::resources::spec::*;
+use crate::text::units::Quantity;
 
 /// The desired state of a GarageCluster.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -416,11 +416,11 @@ impl GarageCluster {
     /// The token that requests a proof of content, without the white space around it.
     pub fn content_token(&self) -> Option<&str> {
         let token = self.annotation(annotation::cluster::VERIFY_CONTENT)?.trim();
-        crate::requests::RequestToken::parse(token).ok().flatten().map(|_| token)
+        crate::operations::requests::RequestToken::parse(token).ok().flatten().map(|_| token)
     }
 
     /// The current or last proof of content.
-    pub fn content_proof(&self) -> Option<&crate::content::ContentProof> {
+    pub fn content_proof(&self) -> Option<&crate::operations::content::ContentProof> {
         self.status.as_ref()?.content_proof.as_ref()
     }
 
@@ -432,8 +432,10 @@ impl GarageCluster {
         let on_record = self.service().filter(|maintenance| maintenance.phase == ServicePhase::Completed);
         let on_record = on_record.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
         let last = spent.and_then(|spent| spent.completed_replacement.as_ref()?.parse().ok());
-        for id in
-            last.map(|last: crate::requests::ReplaceRequest| last.old_node_id).into_iter().chain(on_record)
+        for id in last
+            .map(|last: crate::operations::requests::ReplaceRequest| last.old_node_id)
+            .into_iter()
+            .chain(on_record)
         {
             if !all.contains(&id) {
                 all.push(id);

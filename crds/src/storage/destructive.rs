@@ -1,8 +1,8 @@
 //! Settings that Garage accepts, and with which it destroys data (N156). Admission refuses them, and the operator never renders them.
 
-use crate::claims::METADATA_MOUNT;
 use crate::ids::Quoted;
 use crate::names::clean_path;
+use crate::storage::claims::METADATA_MOUNT;
 
 /// Where Garage keeps its metadata snapshots unless the configuration names another directory.
 pub const DEFAULT_SNAPSHOT_DIRECTORY: &str = "/data/metadata/snapshots";

@@ -2,7 +2,7 @@
 
 use crate::ids::{Quoted, Whole};
 use crate::names::{DiskLayout, DiskLayoutPath, clean_path};
-use crate::v1beta2::{HostPathSpec, HostPathType, NodeLocalPool, PoolDataPath};
+use crate::resources::v1beta2::{HostPathSpec, HostPathType, NodeLocalPool, PoolDataPath};
 
 impl NodeLocalPool {
     /// The directories of its members; `None` where it has both `data` and `dataPaths`, or neither.

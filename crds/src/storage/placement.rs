@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{MemberName, Quoted};
 use crate::names::annotation::cluster::SHARE_NODE;
-use crate::node::GarageNode;
-use crate::removal::fit::{Disk, Holder};
-use crate::units::coarse_size;
-use crate::v1beta2::GarageCluster;
+use crate::operations::removal::fit::{Disk, Holder};
+use crate::resources::node::GarageNode;
+use crate::resources::v1beta2::GarageCluster;
+use crate::text::units::coarse_size;
 
 /// N157: the Nodes on which the new disks of `member` must not be, each with the member that is there. A member can stay on a Node
 /// that it already shares.
@@ -104,9 +104,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::factor::FactorRequest;
-    use crate::factor::fit::check_space_at;
-    use crate::removal::fit::check_at;
+    use crate::operations::factor::FactorRequest;
+    use crate::operations::factor::fit::check_space_at;
+    use crate::operations::removal::fit::check_at;
 
     const MB: u64 = 1 << 20;
 
@@ -159,7 +159,8 @@ mod tests {
                 })
             });
             let nodes: Vec<GarageNode> = serde_json::from_value(nodes.collect()).unwrap();
-            let mut cluster = GarageCluster::new("site-a", crate::v1beta2::GarageClusterSpec::default());
+            let mut cluster =
+                GarageCluster::new("site-a", crate::resources::v1beta2::GarageClusterSpec::default());
             cluster.metadata.annotations = Some([(SHARE_NODE.to_owned(), confirmed.to_owned())].into());
             occupied_nodes(&cluster, &nodes, &MemberName::on_claims("m0").unwrap())
                 .into_keys()

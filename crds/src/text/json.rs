@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::convert::scan::{Key, ScanError, Scanner};
+use crate::resources::convert::scan::{Key, ScanError, Scanner};
 
 /// Why a text was not read, and where.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,7 +159,7 @@ pub fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
 
 /// Appends a text as a JSON string.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
-    crate::convert::write_string(out, text.as_bytes());
+    crate::resources::convert::write_string(out, text.as_bytes());
 }
 
 /// The maximum nesting of parsed values, as in `serde_json`, because each level is a call. Skipped values use no stack.
@@ -223,7 +223,9 @@ fn unescaped(raw: &str, start: usize) -> Result<Unescaped<'_>, Error> {
         return Ok(Unescaped(Cow::Borrowed(raw)));
     }
     // A lone surrogate is not a valid string.
-    crate::convert::unescape(raw.as_bytes()).map(Unescaped).ok_or(Error { at: Some(start), syntax: true })
+    crate::resources::convert::unescape(raw.as_bytes())
+        .map(Unescaped)
+        .ok_or(Error { at: Some(start), syntax: true })
 }
 
 /// A string that was read.

@@ -7,7 +7,7 @@ use super::view::ClusterView;
 use super::{Lookup, Rule};
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::OUT_OF_SERVICE;
-use crate::requests::{Acknowledgement, HoldRequest};
+use crate::operations::requests::{Acknowledgement, HoldRequest};
 
 /// An acknowledgement requires a hold, and must name the identity of the held member.
 pub(super) fn validate(

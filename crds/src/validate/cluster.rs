@@ -8,15 +8,15 @@ use super::{
     Change, Lookup, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image, operations,
     rebuild, removal, replace_disk, rpc_secret, schedule, settings, transport, volumes,
 };
-use crate::convert::Version;
 use crate::ids::{MemberName, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
-use crate::operation::{Kind, Start};
-use crate::requests::{
+use crate::operations::operation::{Kind, Start};
+use crate::operations::requests::{
     Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
 };
-use crate::spec::ReplicationSpec;
-use crate::status::SpentRequests;
+use crate::reports::status::SpentRequests;
+use crate::resources::convert::Version;
+use crate::resources::spec::ReplicationSpec;
 
 /// The changes of all requests, with names for those that many rules read.
 struct Edits<'v> {

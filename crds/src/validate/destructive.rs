@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::about::{About, Refused};
 use super::view::{ClusterView, NodeView};
 use super::{Change, Lookup, Rule};
-use crate::claims::Volumes;
-use crate::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, block_size, snapshot_directory};
 use crate::names::DiskLayout;
-use crate::units::Quantity;
+use crate::storage::claims::Volumes;
+use crate::storage::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, block_size, snapshot_directory};
+use crate::text::units::Quantity;
 
 const DIRECTORY: About = About::Field(&["spec", "storage", "metadataSnapshotsDir"]);
 const BLOCK_SIZE: About = About::Field(&["spec", "blocks", "size"]);

@@ -5,11 +5,11 @@ use serde::Deserialize;
 use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
 use super::{Fact, Lookup, Rule};
-use crate::convert::Version;
-use crate::disks::{disk_layout, moves, retired};
 use crate::ids::Quoted;
 use crate::names::DiskLayout;
-use crate::v1beta2::{HostPathSpec, PoolDataPath};
+use crate::resources::convert::Version;
+use crate::resources::v1beta2::{HostPathSpec, PoolDataPath};
+use crate::storage::disks::{disk_layout, moves, retired};
 
 /// The directories of one of `nodeLocalPools`; the rest is skipped.
 #[derive(Deserialize)]

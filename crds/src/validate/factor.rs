@@ -5,13 +5,13 @@ use std::fmt;
 use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
 use super::{Change, Fact, Lookup, Rule, StoredSite, operations};
-use crate::convert::Version;
-use crate::factor::{FactorChange, FactorPhase, FactorRequest, fit};
 use crate::names::annotation::cluster::RAISE_FACTOR;
-use crate::operation::{Kind, Start};
-use crate::requests::RequestKind;
-use crate::units::count;
-use crate::v1beta2::GarageCluster;
+use crate::operations::factor::{FactorChange, FactorPhase, FactorRequest, fit};
+use crate::operations::operation::{Kind, Start};
+use crate::operations::requests::RequestKind;
+use crate::resources::convert::Version;
+use crate::resources::v1beta2::GarageCluster;
+use crate::text::units::count;
 
 const REQUEST: About = About::Annotation(RAISE_FACTOR);
 const FIELD: About = About::Field(&["spec", "replication", "factor"]);
@@ -167,8 +167,9 @@ fn begin(request: FactorRequest, old: &ClusterView<'_>, new: &ClusterView<'_>, l
         }
         // Lint has no GarageNodes.
         Fact::Known(None) => {
-            let cluster = requested(new)
-                .unwrap_or_else(|| GarageCluster::new("", crate::v1beta2::GarageClusterSpec::default()));
+            let cluster = requested(new).unwrap_or_else(|| {
+                GarageCluster::new("", crate::resources::v1beta2::GarageClusterSpec::default())
+            });
             fit::check_request(&with_factor(cluster, new), request, running(old))
                 .map_err(|why| cannot(&why))?;
         }
@@ -208,7 +209,7 @@ fn of_site(
     let nodes: Vec<_> = site.nodes.iter().collect();
     let members = fit::check_site(&cluster, &nodes, request, may_gain_members)?;
     let mut warnings = vec![format!("{RAISE_FACTOR}: {}", fit::downtime(&cluster, request, members.len()))];
-    let shared = crate::placement::shared_node(nodes.iter().filter_map(|node| node.last_node()));
+    let shared = crate::storage::placement::shared_node(nodes.iter().filter_map(|node| node.last_node()));
     warnings.extend(shared.map(|why| format!("{RAISE_FACTOR}: {why}")));
     let zones = fit::zones(&members);
     if (2..usize::from(request.to)).contains(&zones) {

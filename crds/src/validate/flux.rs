@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::view::{ClusterView, RawCluster};
-use crate::json::{self, Raw, Text};
 use crate::names::{flux, is_taken_over_by_flux};
+use crate::text::json::{self, Raw, Text};
 
 /// An entry of `metadata.managedFields`.
 #[derive(Default, Deserialize)]

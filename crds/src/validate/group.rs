@@ -1,8 +1,8 @@
 //! The default group of members on claims, as a request describes it.
 
 use super::view::ClusterView;
-use crate::claims::Volumes;
-use crate::v1beta2::StorageTier;
+use crate::resources::v1beta2::StorageTier;
+use crate::storage::claims::Volumes;
 
 /// The number of members of the default group.
 pub(super) const fn group_size(cluster: &ClusterView<'_>) -> i64 {

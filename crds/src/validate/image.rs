@@ -3,7 +3,7 @@
 use super::about::{About, Warning};
 use super::view::ClusterView;
 use crate::ids::Quoted;
-use crate::version::{UNTESTED, Version};
+use crate::text::version::{UNTESTED, Version};
 
 /// The warning for a site with members whose `spec.image` is set to such an image.
 pub(super) fn warning(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Option<Warning> {

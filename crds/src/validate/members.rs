@@ -5,7 +5,7 @@ use super::edit::Edit;
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule, claim_members};
 use crate::ids::{MemberName, MemberRef, Quoted};
-use crate::requests::ReplaceRequest;
+use crate::operations::requests::ReplaceRequest;
 
 /// V8, for a hold or a replacement. A federated site may have one once every site takes part.
 pub(super) fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {

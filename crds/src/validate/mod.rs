@@ -50,10 +50,10 @@ pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadab
 
 #[allow(deprecated)]
 pub use crate::compat::standing;
-pub use crate::convert::Version;
 use crate::ids::MemberName;
 use crate::names::annotation::node::RECOVERY_PIN;
-use crate::node::GarageNode;
+pub use crate::resources::convert::Version;
+use crate::resources::node::GarageNode;
 
 /// The longest message, in characters. Kubernetes shows it on one line of a terminal.
 pub const MAX_MESSAGE: usize = 480;
@@ -464,7 +464,7 @@ pub struct Member {
     /// `spec.storage` of a member on claims.
     pub storage: Option<serde_json::Value>,
     /// `status.boundVolumes`.
-    pub bound_volumes: crate::claims::BoundVolumes,
+    pub bound_volumes: crate::storage::claims::BoundVolumes,
 }
 
 impl Member {

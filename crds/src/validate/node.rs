@@ -4,7 +4,7 @@ use super::view::NodeView;
 use super::{Change, Fact, Lookup, Parent, Refusal, Rule};
 use crate::ids::{NodeId, Quoted};
 use crate::names::annotation::{cluster as key, node as node_key};
-use crate::requests::ReplaceRequest;
+use crate::operations::requests::ReplaceRequest;
 
 /// Whether two strings name the same identity, ignoring case.
 fn same_id(a: &str, b: &str) -> bool {

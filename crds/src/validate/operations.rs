@@ -9,9 +9,9 @@ use super::about::Refused;
 use super::edit::Edit;
 use super::view::ClusterView;
 use crate::names::annotation::cluster::REPLACE_DISK;
-use crate::operation::{Activity, Kind, Stage, Start, Stored};
-use crate::requests::RequestKind;
-use crate::v1beta2::{GarageCluster, GarageClusterSpec, GarageClusterStatus};
+use crate::operations::operation::{Activity, Kind, Stage, Start, Stored};
+use crate::operations::requests::RequestKind;
+use crate::resources::v1beta2::{GarageCluster, GarageClusterSpec, GarageClusterStatus};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -75,7 +75,7 @@ pub(super) fn records(old: &ClusterView<'_>, annotated: &ClusterView<'_>, except
         member_rollout: typed(status.member_rollout),
         rpc_secret_change: typed(status.rpc_secret_change),
         gateways: typed(status.gateways),
-        redundancy: status.redundancy.map(|it| crate::status::Redundancy {
+        redundancy: status.redundancy.map(|it| crate::reports::status::Redundancy {
             verification: typed(it.verification),
             ..Default::default()
         }),

@@ -5,13 +5,13 @@ use std::fmt;
 use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
 use super::{Change, Fact, Lookup, Rule, StoredSite, group, operations};
-use crate::claims::Volumes;
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::REBUILD;
-use crate::operation::{Kind, Start};
-use crate::rebuild::check::{self, Target};
-use crate::rebuild::{self, State};
-use crate::requests::RequestKind;
+use crate::operations::operation::{Kind, Start};
+use crate::operations::rebuild::check::{self, Target};
+use crate::operations::rebuild::{self, State};
+use crate::operations::requests::RequestKind;
+use crate::storage::claims::Volumes;
 
 const REQUEST: About = About::Annotation(REBUILD);
 

@@ -7,11 +7,11 @@ use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Refusal, Rule};
 use crate::ids::{NodeId, Quoted};
 use crate::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
-use crate::node::GarageNode;
-use crate::operation::{Kind, Start, Stored};
-use crate::removal::{self, fit};
-use crate::requests::RemovalRequestKind;
-use crate::v1beta2::GarageCluster;
+use crate::operations::operation::{Kind, Start, Stored};
+use crate::operations::removal::{self, fit};
+use crate::operations::requests::RemovalRequestKind;
+use crate::resources::node::GarageNode;
+use crate::resources::v1beta2::GarageCluster;
 
 /// A GarageCluster as the API server has it, with its GarageNodes.
 #[derive(Debug, Clone)]
@@ -119,7 +119,7 @@ pub(super) fn of_cluster(
 /// `is_withdrawal`: the update takes back a request to raise the factor, and with it the members that were added for it.
 fn of_replicas(replicas: usize, is_withdrawal: bool, lookup: &Lookup) -> Result<(), Refusal> {
     let Some(site) = managed(lookup)? else { return Ok(()) };
-    let before = crate::claims::group_size(&site.cluster.spec);
+    let before = crate::storage::claims::group_size(&site.cluster.spec);
     let leaves = |node: &&GarageNode| {
         removal::ordinal(&site.cluster, node).is_some_and(|n| (replicas..before).contains(&n))
     };
@@ -197,7 +197,7 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
     let Some(leaving) = holder(cluster, node) else { return Ok(()) };
     let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);
-    let locations = crate::placement::Locations::of(others());
+    let locations = crate::storage::placement::Locations::of(others());
     fit::check_at(fit::factor(cluster), min_zones, &leaving, &rest, &locations)
         .map_err(|why| refuse(Rule::V30, &why))
 }

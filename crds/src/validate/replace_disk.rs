@@ -6,9 +6,9 @@ use super::members::{exact_identity, known_member, may_be_deleted_member, who_ma
 use super::view::ClusterView;
 use super::{Lookup, Rule, claim_members, operations};
 use crate::ids::Quoted;
-use crate::operation::{Kind, Start};
-use crate::replace_disk::{DiskRequest, METADATA, Step};
-use crate::requests::ReplaceRequest;
+use crate::operations::operation::{Kind, Start};
+use crate::operations::replace_disk::{DiskRequest, METADATA, Step};
+use crate::operations::requests::ReplaceRequest;
 
 /// V1 has refused a new value that is malformed.
 pub(super) fn validate(

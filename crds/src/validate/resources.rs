@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::ascii;
 use crate::ids::Quoted;
-use crate::units::amount;
+use crate::text::units::amount;
 
 /// One MiB, in the billionths that [`amount`] counts.
 const LEAST: i128 = 1_000_000_000 << 20;

@@ -6,8 +6,8 @@ use super::members::single_site;
 use super::view::ClusterView;
 use super::{Rule, operations};
 use crate::ids::Quoted;
-use crate::operation::{Kind, Start};
-use crate::rpc_secret::DOWNTIME;
+use crate::operations::operation::{Kind, Start};
+use crate::operations::rpc_secret::DOWNTIME;
 
 /// V1 has refused a new value that is malformed.
 pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, edit: Edit<'_>) -> Findings {

@@ -4,7 +4,7 @@ use super::Rule;
 use super::about::{About, Findings};
 use super::view::ClusterView;
 use crate::ids::Quoted;
-use crate::schedule::{Field, Plan, written};
+use crate::operations::schedule::{Field, Plan, written};
 
 /// Validates the fields if one of them changed (V3).
 pub(super) fn validate(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Findings {

@@ -11,13 +11,13 @@ use serde::de::{self, IgnoredAny, MapAccess, Visitor};
 
 use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 use super::{Change, RebuildProgress, Subject};
-use crate::convert::Version;
-use crate::json::{self, Ahead, Raw, Text};
-use crate::removal::RemovalPhase;
-use crate::running::RunningConfig;
-use crate::spec::{DatabaseEngine, MaintenanceSpec, RedundancyVerification};
-use crate::status::SpentRequests;
-use crate::v1beta2::StorageTier;
+use crate::operations::removal::RemovalPhase;
+use crate::reports::running::RunningConfig;
+use crate::reports::status::SpentRequests;
+use crate::resources::convert::Version;
+use crate::resources::spec::{DatabaseEngine, MaintenanceSpec, RedundancyVerification};
+use crate::resources::v1beta2::StorageTier;
+use crate::text::json::{self, Ahead, Raw, Text};
 
 /// An object within a text that [`json::from_str`] parses. Its errors are reported only if a rule needs the object.
 pub trait Sent<'a>: Deserialize<'a> {
@@ -333,7 +333,7 @@ struct ClusterRef<'a> {
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
     node_id: Option<String>,
-    bound_volumes: Option<crate::claims::BoundVolumes>,
+    bound_volumes: Option<crate::storage::claims::BoundVolumes>,
 }
 
 fn read<'a, T: Deserialize<'a>>(what: &'static str, ahead: Ahead<'a, T>) -> Result<T, Unreadable> {

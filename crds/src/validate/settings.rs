@@ -3,7 +3,7 @@
 use super::about::{About, Findings};
 use super::view::ClusterView;
 use super::{Fact, Lookup, Rule, rebuild};
-use crate::running::{Difference, RunningConfig, Setting};
+use crate::reports::running::{Difference, RunningConfig, Setting};
 
 /// The settings that this update newly requests and that differ from the running ones. A difference that the stored object
 /// already has is skipped, so that unrelated edits pass, unless the update removes the `OnDelete` that permitted it.

@@ -160,7 +160,7 @@ fn the_longest_values_make_no_message_longer_than_allowed() {
 
 #[test]
 fn typed_services_read_as_their_json_does() {
-    use crate::status::{NodeLocalService, ServiceOperation, ServicePhase};
+    use crate::reports::status::{NodeLocalService, ServiceOperation, ServicePhase};
     for phase in ["Waiting", "Applying", "Settling", "RepairingPins", "Completed"] {
         let text = json!({"pool": "fast", "kubernetesNode": "kn-1", "operation": "ReplaceIdentity", "phase": phase,
             "replacement": {"oldNodeId": "0f".repeat(32), "newNodeId": "c3".repeat(32)}});

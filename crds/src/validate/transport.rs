@@ -6,9 +6,9 @@ use serde_json::Value;
 use super::Rule;
 use super::about::{About, Refused};
 use super::view::{Annotations, ClusterView, RawCluster};
-use crate::convert::{MAX_ANNOTATIONS, Version, convert_raw};
-use crate::json::{self, Raw};
 use crate::names::annotation::cluster as key;
+use crate::resources::convert::{MAX_ANNOTATIONS, Version, convert_raw};
+use crate::text::json::{self, Raw};
 
 const WORDS: [&str; 2] = [key::GATEWAY_TIER_PRESENT, key::NODE_LOCAL_POOLS_PRESENT];
 

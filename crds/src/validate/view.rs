@@ -2,14 +2,14 @@
 
 use std::borrow::Cow;
 
-use crate::convert::Version;
-use crate::json;
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
-use crate::requests::{RemovalRequestKind, ReplaceRequest, RequestKind};
-use crate::running::RunningConfig;
-use crate::spec::{DatabaseEngine, RedundancyVerification};
-use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
+use crate::operations::requests::{RemovalRequestKind, ReplaceRequest, RequestKind};
+use crate::reports::running::RunningConfig;
+use crate::reports::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
+use crate::resources::convert::Version;
+use crate::resources::spec::{DatabaseEngine, RedundancyVerification};
+use crate::text::json;
 
 /// Why a request or object could not be read. The text never holds a value of the payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -280,7 +280,7 @@ pub struct ClusterView<'a> {
     /// `status.memberRebuild`.
     pub rebuild_progress: super::RebuildProgress,
     /// `status.factorChange`.
-    pub factor_change: Option<Box<crate::factor::FactorChange>>,
+    pub factor_change: Option<Box<crate::operations::factor::FactorChange>>,
     /// The token of the last proof: `status.redundancy.verification.requestToken`.
     pub proven_token: Option<String>,
     /// The texts that some rules compare; absent when the view was not read from JSON.
@@ -388,7 +388,7 @@ pub struct NodeView<'a> {
     /// `status.nodeId`; empty counts as absent.
     pub node_id: Option<Cow<'a, str>>,
     /// `status.boundVolumes`.
-    pub bound_volumes: crate::claims::BoundVolumes,
+    pub bound_volumes: crate::storage::claims::BoundVolumes,
 }
 
 impl NodeView<'_> {

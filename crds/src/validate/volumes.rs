@@ -6,9 +6,9 @@ use super::about::{About, Findings, Refused, Warning};
 use super::group::{group_size, group_texts, group_volumes};
 use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Member, Rule, rebuild};
-use crate::claims::{Claim, Volumes, slot_name};
-use crate::convert::Version;
 use crate::ids::Quoted;
+use crate::resources::convert::Version;
+use crate::storage::claims::{Claim, Volumes, slot_name};
 
 const STORAGE: About = About::Field(&["spec", "storage"]);
 

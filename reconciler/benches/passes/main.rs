@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use clock::spent;
 use futures::{StreamExt, stream};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_reconciler::controllers::cluster::{Metrics, Passes, Settings};
 use holdfast_reconciler::site;
 use kube::runtime::reflector::ObjectRef;

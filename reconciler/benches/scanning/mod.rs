@@ -2,9 +2,9 @@
 
 use std::hint::black_box;
 
-use holdfast_crds::status::Phase;
+use holdfast_crds::reports::status::Phase;
 use holdfast_reconciler::observe::GarageView;
-use holdfast_reconciler::proof::{self, ProofDecision, SiteRole};
+use holdfast_reconciler::operations::proof::{self, ProofDecision, SiteRole};
 use holdfast_reconciler::testing::sim::observe::{ReadFault, observe};
 use holdfast_reconciler::testing::sim::world::time;
 use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};

@@ -2,7 +2,7 @@
 //!
 //! kube's `Recorder` does not fit: it needs permission to patch Events, chooses their names, and deduplicates only in memory.
 
-use holdfast_crds::conditions::cut;
+use holdfast_crds::reports::conditions::cut;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;

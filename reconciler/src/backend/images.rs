@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::scope::{self, Choice};

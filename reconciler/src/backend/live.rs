@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 

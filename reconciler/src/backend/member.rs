@@ -1,10 +1,10 @@
 //! What a backend says about one of its members. Holds, replacements and removals know a member only through this.
 
 use futures::future::BoxFuture;
-use holdfast_crds::conditions::IdentityReplacedReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::reports::conditions::IdentityReplacedReason;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 

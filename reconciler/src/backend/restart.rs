@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_deleted_data};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RPC_IDENTITY_SHA256;
-use holdfast_crds::spec::UpdateStrategyType;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::spec::UpdateStrategyType;
+use holdfast_crds::storage::claims::Volumes;
+use holdfast_crds::storage::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_deleted_data};
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
 

@@ -2,8 +2,8 @@
 
 use holdfast_crds::buckets::names::NEW_KEY;
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::conditions::AccessReason;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::AccessReason;
+use holdfast_crds::reports::status::Time;
 
 use super::directory::{Directory, Indexed};
 use super::evidence::{Elsewhere, Ledger, Subject, ask, is_confirmed};

@@ -7,8 +7,8 @@ use holdfast_crds::buckets::{
     BucketDeletionPolicy, BucketKeyStatus, GarageBucket, GarageBucketStatus, GarageKey, LifecycleRule,
     LifecycleRuleStatus, LocalAliasStatus, Name, QuotaUsage, WebsiteConfig, set,
 };
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::units::binary_size;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::text::units::binary_size;
 use jiff::Timestamp;
 
 use super::directory::{Directory, Link};

@@ -8,8 +8,8 @@ use holdfast_crds::buckets::{
     BucketScope, FromKind, GarageBucket, GarageBucketStatus, GarageKey, GarageKeyStatus, Name, PreviousKey,
     Referrer,
 };
-use holdfast_crds::conditions::{AccessReason, Condition, RecoveryReason};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::{AccessReason, Condition, RecoveryReason};
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 

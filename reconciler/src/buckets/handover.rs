@@ -11,7 +11,7 @@ use holdfast_crds::buckets::{
     BucketScope, GarageBucket, GarageBucketStatus, GarageKey, GarageKeyStatus, Move, Name, Referrer,
     consent_step,
 };
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use kube::core::ObjectMeta;
 

@@ -1,7 +1,7 @@
 //! The condition `RequestIgnored`: what the object alone shows, and what depends on its cluster or on other objects (B25).
 
 use holdfast_crds::buckets::{BucketTarget, GarageBucket, GarageKey, Object};
-use holdfast_crds::conditions::{Condition, IgnoredReason};
+use holdfast_crds::reports::conditions::{Condition, IgnoredReason};
 use jiff::Timestamp;
 
 use super::directory::Directory;

@@ -4,7 +4,7 @@ use holdfast_crds::buckets::names::{Credentials, IMPORTABLE};
 use holdfast_crds::buckets::{BucketScope, GarageBucketStatus, GarageKey, GarageKeyStatus, ImportKey, Name};
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::names::h32;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 

@@ -6,8 +6,8 @@ use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, derive, salt
 use holdfast_crds::buckets::{
     BucketScope, GarageBucket, GarageKey, GarageKeyStatus, KeyBucketStatus, Name, Problem,
 };
-use holdfast_crds::conditions::{Condition, PermissionsReason};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::{Condition, PermissionsReason};
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 

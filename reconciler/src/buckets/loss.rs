@@ -4,7 +4,7 @@
 
 use holdfast_crds::buckets::names::RECREATE_MISSING;
 use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, RecoveryReason};
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, RecoveryReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 
 use super::directory::{Directory, Indexed, Link};

@@ -28,16 +28,16 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::names::{ACCEPT_DRIFT, COSI_MANAGED};
 use holdfast_crds::buckets::{Name, Problem, Referrer};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType};
 use holdfast_crds::names::HAND_FIELD_MANAGER;
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 use kube::ResourceExt as _;
 use kube::core::ObjectMeta;
 use serde_json::json;
 
+use crate::controller_runtime::status_merge::merge_conditions;
 use crate::garage::buckets::Call;
-use crate::status_merge::merge_conditions;
 
 /// The global aliases of every bucket in Garage, by bucket ID. In a list of keys, each has its name instead.
 pub(crate) type Listing = BTreeMap<String, Vec<String>>;

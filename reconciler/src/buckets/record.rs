@@ -7,8 +7,8 @@ use holdfast_crds::buckets::{
     GarageBucket, GarageBucketSpec, GarageBucketStatus, GarageKey, GarageKeySpec, GarageKeyStatus, ImportKey,
     Name, SecretTemplate,
 };
-use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::{FIELD_MANAGER, h32, label};
+use holdfast_crds::reports::conditions::ConditionType;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;

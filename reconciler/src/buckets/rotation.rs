@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::{GarageKey, GarageKeyStatus, PreviousKey, Rotation};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 
 use crate::garage::buckets::{Call, KeyInfo};

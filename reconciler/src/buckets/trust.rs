@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
-use holdfast_crds::disruption::DisruptionPhase;
-use holdfast_crds::status::ServicePhase;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::reports::disruption::DisruptionPhase;
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use crate::garage::Health;
 

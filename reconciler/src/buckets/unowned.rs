@@ -1,7 +1,7 @@
 //! The keys that still work although no GarageKey manages them (B27).
 
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::conditions::{Condition, UnownedKeysReason};
+use holdfast_crds::reports::conditions::{Condition, UnownedKeysReason};
 
 use super::directory::{Directory, Link};
 use super::evidence::Ledger;

@@ -2,13 +2,13 @@
 #![allow(missing_docs, reason = "`HoldFacts`, `Machine` and `ActivationLabel` document the fields")]
 
 use holdfast_crds::ids::{KubernetesNodeName, MemberName, MemberRef, NodeId};
-use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::reports::status::{NodeLocalService, Time};
 
 use crate::backend::claims::switch::{RUNNING, Replicas};
 use crate::backend::node_local::absence;
 use crate::backend::node_local::switch::ActivationLabel;
 use crate::backend::{LiveState, Machine, Switch};
-use crate::maintenance::hold::{self, Annotation, HoldFacts, HoldStep, MemberPod, Others};
+use crate::operations::maintenance::hold::{self, Annotation, HoldFacts, HoldStep, MemberPod, Others};
 
 /// A precondition, with the reason if it does not hold.
 pub type Judged = Result<(), String>;
@@ -171,7 +171,7 @@ fn state(old: &Facts, read: NodeFacts) -> LiveState {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
 
-    use holdfast_crds::status::ServicePhase;
+    use holdfast_crds::reports::status::ServicePhase;
     use rstest::rstest;
 
     use super::*;

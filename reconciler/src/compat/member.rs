@@ -8,7 +8,7 @@ pub use crate::backend::images::keep as keep_images;
 pub use crate::backend::node_local::absence::{blocked as left_alone, is_gone};
 use crate::backend::node_local::membership::Members;
 use crate::backend::node_local::{absence, members_of};
-use crate::maintenance::member::{Input, LiveObjects, with_site};
+use crate::operations::maintenance::member::{Input, LiveObjects, with_site};
 use crate::site::condition::Problem;
 use crate::site::model::Site;
 

@@ -8,22 +8,31 @@ pub(crate) mod member;
 pub mod pool;
 pub(crate) mod site_paths;
 
+pub use crate::controller_runtime::requeue as pace;
+pub use crate::controller_runtime::{admission, clock, lease, requeue};
 pub use crate::controllers::cluster as controller;
-pub use crate::maintenance::member as serviced;
+pub use crate::operations::maintenance::member as serviced;
+#[doc(hidden)]
+pub use crate::operations::replace_disk;
+pub use crate::operations::{content, disruption, health, last_check, maintenance, proof, rollout};
+pub use crate::site_objects::load as reading;
+pub use crate::site_objects::{caches, load};
+pub use crate::site_plan as operate;
+#[doc(hidden)]
+pub use crate::site_requests as client;
 #[cfg(any(test, feature = "simulation"))]
 pub use crate::testing::sim;
-pub use crate::{load as reading, requeue as pace, site_plan as operate};
 
-/// Moved to [`crate::maintenance`].
+/// Moved to [`crate::operations::maintenance`].
 pub mod service {
-    use holdfast_crds::conditions::ConditionStatus;
     use holdfast_crds::ids::MemberName;
-    use holdfast_crds::status::NodeLocalService;
+    use holdfast_crds::reports::conditions::ConditionStatus;
+    use holdfast_crds::reports::status::NodeLocalService;
 
-    pub use crate::maintenance::*;
+    pub use crate::operations::maintenance::*;
 
     /// The status, reason and message of a condition.
-    #[deprecated(note = "use `holdfast_crds::conditions::Condition`")]
+    #[deprecated(note = "use `holdfast_crds::reports::conditions::Condition`")]
     pub type Said = (ConditionStatus, &'static str, String);
 
     /// The member that a record is about.
@@ -33,25 +42,25 @@ pub mod service {
     }
 }
 
-/// Moved to [`crate::maintenance::hold`].
+/// Moved to [`crate::operations::maintenance::hold`].
 pub mod hold {
-    use holdfast_crds::conditions::{ConditionStatus, OutOfServiceReason};
+    use holdfast_crds::reports::conditions::{ConditionStatus, OutOfServiceReason};
 
-    pub use crate::maintenance::hold::*;
+    pub use crate::operations::maintenance::hold::*;
 
     /// The status, reason and message of a condition.
-    #[deprecated(note = "use `holdfast_crds::conditions::Condition`")]
+    #[deprecated(note = "use `holdfast_crds::reports::conditions::Condition`")]
     pub type Said = (ConditionStatus, OutOfServiceReason, String);
 }
 
-/// Moved to [`crate::maintenance::refill`].
+/// Moved to [`crate::operations::maintenance::refill`].
 pub mod refill {
-    use holdfast_crds::conditions::{ConditionStatus, IdentityReplacedReason};
+    use holdfast_crds::reports::conditions::{ConditionStatus, IdentityReplacedReason};
 
-    pub use crate::maintenance::refill::*;
+    pub use crate::operations::maintenance::refill::*;
 
     /// The status, reason and message of a condition.
-    #[deprecated(note = "use `holdfast_crds::conditions::Condition`")]
+    #[deprecated(note = "use `holdfast_crds::reports::conditions::Condition`")]
     pub type Said = (ConditionStatus, IdentityReplacedReason, String);
 }
 
@@ -60,29 +69,29 @@ pub(crate) mod items {
     use holdfast_crds::ids::NodeId;
     use jiff::SignedDuration;
 
-    pub use crate::disruption::needs_peer_views as is_judged;
     use crate::garage::{Client, Error, FailedCalls, Layout, Secret, Silence, wire};
-    pub use crate::load::{admin_address, admin_token, endpoints, load, read_identities};
-    pub use crate::maintenance::live_member as looked_at;
     pub use crate::observe::evaluate as judge;
     use crate::observe::{GarageView, KubernetesView};
+    pub use crate::operations::disruption::needs_peer_views as is_judged;
+    pub use crate::operations::maintenance::live_member as looked_at;
     pub use crate::site::desired::toml;
     pub use crate::site::render::config::MemberConfig as PoolConfig;
+    pub use crate::site_objects::load::{admin_address, admin_token, endpoints, load, read_identities};
 
     pub(crate) mod disruption {
-        pub use crate::disruption::DisruptionDecision as Step;
+        pub use crate::operations::disruption::DisruptionDecision as Step;
     }
 
     pub(crate) mod proof {
-        pub use crate::proof::ProofDecision as Step;
+        pub use crate::operations::proof::ProofDecision as Step;
     }
 
     pub(crate) mod swap {
-        pub use crate::maintenance::refill::swap::SwapStep as Step;
+        pub use crate::operations::maintenance::refill::swap::SwapStep as Step;
     }
 
     pub(crate) mod rollout {
-        pub use crate::rollout::RolloutDecision as Step;
+        pub use crate::operations::rollout::RolloutDecision as Step;
     }
 
     /// Whether a member is being refilled.
@@ -169,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_pools_condition_has_the_status_of_its_first_problem() {
-        use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
+        use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 
         use crate::pool::condition::{PoolsCondition, Problem};
         let of = |reason: Option<PoolsReason>| {

@@ -51,7 +51,7 @@ pub mod compare {
     pub use crate::site::compare::*;
 
     /// The bytes of a quantity such as `2Ti`. Returns `None` if it is malformed, negative or not a whole number of bytes.
-    #[deprecated(note = "use `holdfast_crds::units::Quantity::bytes`, which rounds a fraction up")]
+    #[deprecated(note = "use `holdfast_crds::text::units::Quantity::bytes`, which rounds a fraction up")]
     pub fn bytes(text: &str) -> Option<u64> {
         let text = text.trim();
         let (number, suffix) =
@@ -74,8 +74,8 @@ pub mod compare {
 pub mod condition {
     use std::collections::BTreeMap;
 
-    use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
     use holdfast_crds::ids::MemberName;
+    use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
     use jiff::SignedDuration;
 
     use super::membership::Member;
@@ -227,10 +227,10 @@ pub mod connect {
     }
 }
 
-/// See [`crate::site::identity`].
+/// See [`crate::site::members::identity`].
 pub mod identity {
     pub use crate::backend::node_local::records::{known, plan_record, public_address, to_record, zone};
-    pub use crate::site::identity::*;
+    pub use crate::site::members::identity::*;
 }
 
 /// See [`crate::site::layout`].
@@ -264,7 +264,7 @@ pub mod node_status {
     use std::collections::BTreeMap;
 
     use holdfast_crds::ids::MemberName;
-    use holdfast_crds::node::Refill;
+    use holdfast_crds::resources::node::Refill;
 
     use super::site::Site;
     use super::{Input, Members, Timestamp, as_they_run};
@@ -300,7 +300,7 @@ pub mod rolling {
     use super::{Members, as_they_run};
     use crate::act::Action;
     use crate::observe::Observation;
-    use crate::rollout::Pools;
+    use crate::operations::rollout::Pools;
     use crate::site::condition::Problem;
 
     /// Reads it. `planned` is what this reconcile is about to do.
@@ -317,16 +317,16 @@ pub mod rolling {
     }
 }
 
-/// See [`crate::site::speed`].
+/// See [`crate::site::runtime::speed`].
 pub mod speed {
     use std::collections::BTreeMap;
 
     use holdfast_crds::ids::MemberName;
-    use holdfast_crds::node::Refill;
+    use holdfast_crds::resources::node::Refill;
 
     use super::site::Site;
     use super::{Input, Members, PoolStep, Timestamp, as_they_run};
-    pub use crate::site::speed::*;
+    pub use crate::site::runtime::speed::*;
 
     /// Decides the refill speed of every member.
     pub fn plan(
@@ -336,7 +336,7 @@ pub mod speed {
         now: Timestamp,
         step: &mut PoolStep,
     ) -> BTreeMap<MemberName, Option<Refill>> {
-        crate::site::speed::plan(site, &as_they_run(members), input, now, step)
+        crate::site::runtime::speed::plan(site, &as_they_run(members), input, now, step)
     }
 }
 

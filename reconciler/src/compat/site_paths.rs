@@ -2,9 +2,9 @@
 
 pub use crate::site::SitePlan as PoolStep;
 pub use crate::site::desired::{compare, model, spec};
-pub use crate::site::members::record;
+pub use crate::site::members::{identity, record};
 pub use crate::site::resources::eviction;
-pub use crate::site::runtime::layout;
+pub use crate::site::runtime::{layout, lifecycle, speed};
 
 /// Moved to `site::resources`.
 pub mod clients {

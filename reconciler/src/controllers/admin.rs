@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::names::label;
-use holdfast_crds::spec::ConnectTo;
+use holdfast_crds::resources::spec::ConnectTo;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, ListParams};
 
 use super::Context;
 use crate::buckets::secret::entry;
+use crate::garage;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::started_at;
-use crate::{garage, load};
+use crate::site_objects::load;
 
 const LIST_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -117,8 +118,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::controller_runtime::lease::Leadership;
     use crate::controllers::ActionCounter;
-    use crate::lease::Leadership;
 
     fn pod(number: u8, ready: &str, started: Option<&str>, secret: &str) -> Value {
         let state = started.map_or(json!({}), |at| json!({"running": {"startedAt": at}}));

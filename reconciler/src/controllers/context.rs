@@ -7,8 +7,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
 use crate::act::{self, Action, Clients, DEADLINE, Endpoints, Outcome};
+use crate::controller_runtime::lease::Leadership;
 use crate::garage::{Deadlines, Endpoint, Http};
-use crate::lease::Leadership;
 
 /// The clients, the leadership and the shared metrics of the process. Cloning is cheap.
 #[derive(Clone)]

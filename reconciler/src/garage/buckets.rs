@@ -7,7 +7,7 @@ use holdfast_crds::buckets::names::Credentials;
 use holdfast_crds::buckets::{
     KeyPermissions, LifecycleFilter, LifecycleRule, Permissions, SecretKey, WebsiteConfig,
 };
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Makes an error text of Garage fit for a status, an Event and a terminal.
 
-use holdfast_crds::conditions::cut;
+use holdfast_crds::reports::conditions::cut;
 
 /// In bytes.
 const LONGEST: usize = 200;

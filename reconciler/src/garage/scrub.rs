@@ -1,7 +1,7 @@
 //! Reads the state of a node's scrub worker.
 
-use holdfast_crds::health::SCRUB_WORKER;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::health::SCRUB_WORKER;
+use holdfast_crds::reports::status::Time;
 
 use super::answers::Worker;
 

@@ -546,7 +546,7 @@ fn read_everything(body: &[u8]) {
     if let Ok(text) = std::str::from_utf8(body) {
         let _ = FailedCalls::read(text);
         if let Ok(workers) = wire::workers(text) {
-            let _ = crate::proof::Workers::read(&workers);
+            let _ = crate::operations::proof::Workers::read(&workers);
         }
     }
 }

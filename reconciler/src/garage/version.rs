@@ -1,8 +1,8 @@
 //! Versions of Garage. Admission reads them too, so they are defined in `holdfast_crds`.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::version::UNTESTED;
-pub use holdfast_crds::version::{Version, repository, tag};
+use holdfast_crds::text::version::UNTESTED;
+pub use holdfast_crds::text::version::{Version, repository, tag};
 
 use super::answers::NodeState;
 

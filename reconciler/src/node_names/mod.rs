@@ -7,9 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::MESSAGE_MAX;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::tag;
+use holdfast_crds::reports::conditions::MESSAGE_MAX;
 use kube::ResourceExt as _;
 
 use crate::observe::{KubernetesView, Observation, Role};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use tokio::time::Instant;
 
 use super::fetch::{Limits, until};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 
 pub use crate::garage::{
     BlockError, BlockErrors, Database, Health, History, HistoryStatus, HistoryVersion, Layout,

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use holdfast_crds::names::label;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodSpec, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::ObjectMeta;
 
-use crate::caches::Objects;
-pub use crate::caches::{Stores, ready_condition};
 pub use crate::compat::items::{admin_address, admin_token, endpoints, load, read_identities};
+use crate::site_objects::caches::Objects;
+pub use crate::site_objects::caches::{Stores, ready_condition};
 
 /// The objects one reconcile saw. Shared with the caches, never cloned.
 #[derive(Debug, Clone)]

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use holdfast_crds::conditions::FullyReplicatedReason as ProofReason;
 use holdfast_crds::names::HostPathClaim;
-use holdfast_crds::operation::{Activity, ForProofs, Kind, Stored};
-use holdfast_crds::removal::{self, Removal};
-use holdfast_crds::rollout::RenewalPhase;
-use holdfast_crds::rpc_secret::RpcSecretChange;
-use holdfast_crds::spec;
-use holdfast_crds::status::{NodeLocalService, Redundancy, ServicePhase};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Activity, ForProofs, Kind, Stored};
+use holdfast_crds::operations::removal::{self, Removal};
+use holdfast_crds::operations::rollout::RenewalPhase;
+use holdfast_crds::operations::rpc_secret::RpcSecretChange;
+use holdfast_crds::reports::conditions::FullyReplicatedReason as ProofReason;
+use holdfast_crds::reports::status::{NodeLocalService, Redundancy, ServicePhase};
+use holdfast_crds::resources::spec;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
-use crate::proof::Busy;
+use crate::operations::proof::Busy;
 
 /// The open operations of a cluster with the GarageNodes of this view.
 pub(crate) fn activities(cluster: &GarageCluster, view: &KubernetesView) -> Vec<Activity> {

@@ -4,7 +4,7 @@
 use crate::act::{Action, RepairKind};
 use crate::garage::{Endpoint, Http};
 use crate::observe::{GarageView, databases};
-use crate::proof;
+use crate::operations::proof;
 
 /// Whether an action that was decided on `view` may still be performed. Before a blocks repair, it reads the node's database again.
 pub async fn may_launch(http: &Http, endpoints: &[Endpoint], view: &GarageView, action: &Action) -> bool {

@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
-use holdfast_crds::operation::{Kind, Start};
-use holdfast_crds::removal::{Removal, RemovalPhase};
-use holdfast_crds::schedule::Plan;
-use holdfast_crds::spec;
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Kind, Start};
+use holdfast_crds::operations::removal::{Removal, RemovalPhase};
+use holdfast_crds::operations::schedule::Plan;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use crate::conflicts::{active_hold, activities, blocking_proof};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
-use crate::proof::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::operations::conflicts::{active_hold, activities, blocking_proof};
+use crate::operations::proof::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
 use crate::site::recovery::Unaccounted;
 use crate::site::{self, pods};
-use holdfast_crds::federation::PROOF_SECONDS;
-use holdfast_crds::status::{Phase, Trigger};
+use holdfast_crds::operations::federation::PROOF_SECONDS;
+use holdfast_crds::reports::status::{Phase, Trigger};
 
 /// What the proof needs to know of this cluster.
 pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
@@ -90,7 +90,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             Some(Busy { what, moves_data: false })
         }),
         serviced: active_hold(cluster).and_then(|operation| operation.garage_node_id),
-        is_out: active_hold(cluster).is_some_and(holdfast_crds::status::NodeLocalService::is_out),
+        is_out: active_hold(cluster).is_some_and(holdfast_crds::reports::status::NodeLocalService::is_out),
         clock: view.clock,
         alone: false,
         condition: previous(cluster),
@@ -159,7 +159,7 @@ fn is_in_place(pod: &Pod, member: &MemberName) -> bool {
 fn previous(cluster: &GarageCluster) -> Option<PreviousCondition> {
     let status = cluster.status.as_ref()?;
     let condition = status.condition(ConditionType::FullyReplicated.as_str())?;
-    if condition.reason == holdfast_crds::conditions::FullyReplicatedReason::NotVerified.as_str()
+    if condition.reason == holdfast_crds::reports::conditions::FullyReplicatedReason::NotVerified.as_str()
         && status.condition(ConditionType::StatusPruned.as_str()).is_some()
     {
         return None;

@@ -18,14 +18,14 @@
 //! | `report` | Conditions and status |
 
 pub(crate) mod desired;
-pub(crate) mod members;
+pub mod members;
 pub(crate) mod pods;
 pub(crate) mod problem;
 pub mod recovery;
 pub mod render;
 pub(crate) mod report;
 pub(crate) mod resources;
-pub(crate) mod runtime;
+pub mod runtime;
 pub(crate) mod updates;
 
 #[cfg(test)]
@@ -34,22 +34,20 @@ pub(crate) mod tests;
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::running::RunningConfig;
+use holdfast_crds::reports::running::RunningConfig;
 use jiff::Timestamp;
 
 use crate::act::{Action, Outcome, Refusal};
 pub use crate::compat::site_paths::*;
 use crate::observe::{Observation, Requests};
-use crate::rollout;
+use crate::operations::rollout;
 pub use desired::model::Settings;
 use problem::Condition;
-// Other crates use these modules.
-pub use {members::identity, runtime::lifecycle, runtime::speed};
 
 /// What the controller remembers between reconciles. It saves calls, and losing it has no other effect.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
-    /// What each running process answered to `GetNodeInfo?node=self` (see [`identity::unread`]).
+    /// What each running process answered to `GetNodeInfo?node=self` (see [`members::identity::unread`]).
     pub identities: BTreeMap<Incarnation, NodeId>,
     /// Worker variables that were set on a process since its start, with their values.
     pub variables: BTreeMap<Incarnation, BTreeMap<String, String>>,

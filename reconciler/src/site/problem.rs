@@ -1,7 +1,7 @@
 //! A problem that a planner reports in the condition `NodeLocalPoolsReady` (N17).
 
-use holdfast_crds::conditions::{self, PoolsReason};
 use holdfast_crds::ids::KubernetesNodeName;
+use holdfast_crds::reports::conditions::{self, PoolsReason};
 
 /// Something that keeps the members from being ready.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{Condition, ConditionType};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{Condition, ConditionType};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -14,11 +14,11 @@ use serde_json::{Map, Value, json};
 use crate::act::{Action, Kind, Target};
 #[allow(deprecated)]
 pub use crate::compat::items::NODES_INTERVAL;
+pub use crate::controller_runtime::status_merge::merge_conditions;
+pub(crate) use crate::controller_runtime::status_merge::replacing;
 use crate::node_names::Places;
 use crate::site::recovery::Past;
 use crate::site::report::status::ClusterPart;
-pub use crate::status_merge::merge_conditions;
-pub(crate) use crate::status_merge::replacing;
 
 /// The contributions of all planners to one status write.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -281,8 +281,8 @@ pub fn was_changed_by_another(last: Option<&Value>, now: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
-    use holdfast_crds::conditions::ConditionType::FullyReplicated;
-    use holdfast_crds::conditions::FullyReplicatedReason as Reason;
+    use holdfast_crds::reports::conditions::ConditionType::FullyReplicated;
+    use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
 
     use super::*;
 

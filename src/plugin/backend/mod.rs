@@ -4,9 +4,9 @@ pub mod claims;
 pub mod disk;
 
 use holdfast_crds::ids::{MemberName, MemberRef};
-use holdfast_crds::node::GarageNode;
-use holdfast_reconciler::client::backend::has_claims;
-pub use holdfast_reconciler::client::backend::is_pod_of;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_reconciler::site_requests::backend::has_claims;
+pub use holdfast_reconciler::site_requests::backend::is_pod_of;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Site};

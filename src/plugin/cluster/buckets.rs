@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::{GarageBucket, Name, Usage, parse_stored};
-use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_terminal::buckets::{Bucket, Buckets};
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, ListParams};

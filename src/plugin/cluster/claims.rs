@@ -1,6 +1,6 @@
 //! Reads the volumes that replacements have kept.
 
-use holdfast_reconciler::client::Inventory;
+use holdfast_reconciler::site_requests::Inventory;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kube::api::ListParams;

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::v1beta2::GarageCluster;
-use holdfast_reconciler::client;
-use holdfast_reconciler::client::api::{ELSEWHERE, all};
-pub use holdfast_reconciler::client::{Site, api::Namespaced};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_reconciler::site_requests;
+use holdfast_reconciler::site_requests::api::{ELSEWHERE, all};
+pub use holdfast_reconciler::site_requests::{Site, api::Namespaced};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -26,17 +26,18 @@ use kube::{Api, Config};
 pub use self::diagnose::{LogStream, OPERATOR};
 pub use self::inventory::Resource;
 use crate::cli::Target;
-use crate::machines::{Machines, node_of};
 use crate::operator::LeaseName;
 use crate::request::{self, Mode, Plan};
-use crate::{Failure, code, print, proxy};
+use crate::{Failure, print, proxy};
+use holdfast_reconciler::site_requests::machines::{Machines, node_of};
+use holdfast_terminal::code;
 
 /// The number of attempts when a site keeps changing.
 const ATTEMPTS: u32 = 5;
 /// Nodes that are read at once.
 const CONCURRENCY: usize = 8;
 /// A Kubernetes cluster and the selected namespace.
-pub struct Cluster(client::Api);
+pub struct Cluster(site_requests::Api);
 
 impl Cluster {
     /// As kubectl would: `--kubeconfig`, `$KUBECONFIG`, `~/.kube/config`, or the Pod that it runs in.
@@ -82,7 +83,7 @@ impl Cluster {
         let client = proxy::client(config).map_err(|error| {
             Failure::error(format!("the Kubernetes client could not be created: {error}"))
         })?;
-        Ok(Self(client::Api::new(client, namespace, HAND_FIELD_MANAGER)))
+        Ok(Self(site_requests::Api::new(client, namespace, HAND_FIELD_MANAGER)))
     }
 
     /// The sites that `status` shows.
@@ -140,7 +141,7 @@ impl Cluster {
     /// With a test's client.
     #[cfg(test)]
     pub fn with(client: kube::Client, namespace: &str) -> Self {
-        Self(client::Api::new(client, namespace.to_owned(), HAND_FIELD_MANAGER))
+        Self(site_requests::Api::new(client, namespace.to_owned(), HAND_FIELD_MANAGER))
     }
 
     /// The selected namespace.
@@ -210,7 +211,7 @@ impl Cluster {
     pub async fn perform(
         &self,
         name: &str,
-        plan: impl Fn(&Site) -> Result<Plan, client::Error>,
+        plan: impl Fn(&Site) -> Result<Plan, site_requests::Error>,
         ask: bool,
         mode: Mode,
     ) -> Result<(), Failure> {
@@ -280,9 +281,9 @@ impl Cluster {
 }
 
 impl std::ops::Deref for Cluster {
-    type Target = client::Api;
+    type Target = site_requests::Api;
 
-    fn deref(&self) -> &client::Api {
+    fn deref(&self) -> &site_requests::Api {
         &self.0
     }
 }

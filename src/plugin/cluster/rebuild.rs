@@ -1,7 +1,7 @@
 //! The calls to the API server that only `rebuild` makes.
 
 use holdfast_crds::names::HAND_FIELD_MANAGER;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 

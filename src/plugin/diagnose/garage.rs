@@ -5,13 +5,14 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use clap::Args;
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason};
 
 use super::members::{self, Chosen, GARAGE};
+use crate::Failure;
 use crate::cli::Target;
 use crate::cluster::{Cluster, Site};
 use crate::verdict::condition;
-use crate::{Failure, code};
+use holdfast_terminal::code;
 
 /// The subcommands of Garage that open the metadata database themselves, instead of calling the running process.
 const OFFLINE: [&str; 3] = ["server", "offline-repair", "convert-db"];

@@ -3,15 +3,16 @@
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::names::label;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::rollout::RenewedMember;
-use holdfast_reconciler::site::identity::incarnation;
+use holdfast_crds::operations::rollout::RenewedMember;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_reconciler::site::members::identity::incarnation;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::backend::is_pod_of;
 use crate::cluster::Site;
-use crate::{Failure, code, request};
+use crate::{Failure, request};
+use holdfast_terminal::code;
 
 /// The container of a member's Pod that runs Garage.
 pub const GARAGE: &str = "garage";
@@ -63,7 +64,7 @@ pub fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<Chosen, 
 fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Option<&'static str> {
     let maintenance = site.cluster.service().filter(|maintenance| maintenance.is_under_way());
     let is_serviced = site.cluster.annotation(key::OUT_OF_SERVICE) == Some(member.to_string().as_str())
-        && !crate::pending::is_spent(&site.cluster, key::OUT_OF_SERVICE)
+        && !holdfast_reconciler::site_requests::pending::is_spent(&site.cluster, key::OUT_OF_SERVICE)
         || maintenance.is_some_and(|maintenance| {
             [maintenance.pair(), maintenance.successor()].iter().flatten().any(|it| it == member)
         });

@@ -4,13 +4,14 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use holdfast_crds::units::count;
+use holdfast_crds::text::units::count;
 use holdfast_reconciler::garage::missing_blocks::{Call, DEFAULT_LIMIT, collect};
 
 use super::garage;
 use crate::cli::Target;
 use crate::cluster::Cluster;
-use crate::{Failure, code, print};
+use crate::{Failure, print};
+use holdfast_terminal::code;
 
 /// The deadline of one call, including the start of kubectl.
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -1,13 +1,13 @@
 //! `restart`: requests a rollout that restarts every member (N140).
 
 use clap::Args;
-use holdfast_crds::conditions::{ConditionType, DisruptionReason, RolloutReason};
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
-use holdfast_crds::requests::RestartRequest;
-use holdfast_crds::rollout::MemberRollout;
-use holdfast_crds::spec::UpdateStrategyType;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::disruption::no_spare;
+use holdfast_crds::operations::requests::RestartRequest;
+use holdfast_crds::operations::rollout::MemberRollout;
+use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason, RolloutReason};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec::UpdateStrategyType;
+use holdfast_reconciler::operations::disruption::no_spare;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
@@ -16,8 +16,8 @@ use crate::cluster::{Cluster, Site};
 use crate::operands::OfSite;
 use crate::request::{self, Change, Plan};
 use crate::verdict::{Verdict, condition, not_yet, words};
-use crate::{Failure, wait, writers};
-use holdfast_reconciler::client::Error;
+use crate::{Failure, wait};
+use holdfast_reconciler::site_requests::{Error, writers};
 
 /// The arguments of `restart`.
 #[derive(Debug, Args)]

@@ -10,9 +10,10 @@ use kube::{Resource, ResourceExt as _};
 use tokio::time::Instant;
 
 use self::spec::CONTAINER;
+use crate::Failure;
 use crate::cluster::{Cluster, Namespaced};
-use crate::{Failure, code};
-pub use holdfast_reconciler::replace_disk::helper_pod::*;
+pub use holdfast_reconciler::operations::replace_disk::helper_pod::*;
+use holdfast_terminal::code;
 
 /// [`DEADLINE_SECONDS`] as a duration.
 pub const DEADLINE: Duration = Duration::from_secs(DEADLINE_SECONDS as u64);

@@ -8,11 +8,11 @@ use std::process::Command;
 use jiff::Timestamp;
 
 use super::script;
-use holdfast_reconciler::replace_disk::helper_pod::task::{Step, Task};
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::{Step, Task};
 
 /// For a member of this release with these further fields in its Pod spec.
 pub fn helper(image: &str, fields: &serde_json::Value) -> super::Helper {
-    use holdfast_crds::start::{CHECK_DISKS, TASK_FORMAT};
+    use holdfast_crds::storage::start::{CHECK_DISKS, TASK_FORMAT};
     let check = serde_json::json!({"name": CHECK_DISKS, "image": "operator:1", "env": [{"name": TASK_FORMAT.0, "value": TASK_FORMAT.1}]});
     let mut template = serde_json::json!({"initContainers": [check], "containers": [{"name": "garage"}]});
     template.as_object_mut().unwrap().extend(fields.as_object().cloned().unwrap_or_default());

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
-use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::annotation::cluster::{
     STATIC_CREDENTIALS_REVISION, STATIC_CREDENTIALS_SECRET, STATIC_CREDENTIALS_SOURCES,
 };
 use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER, label, previous};
-use holdfast_crds::operation::Stored;
-use holdfast_crds::requests::RequestKind;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::Stored;
+use holdfast_crds::operations::requests::RequestKind;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 

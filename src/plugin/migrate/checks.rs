@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::names::COSI_MANAGED;
 use holdfast_crds::buckets::{Catalog, Name, Object};
-use holdfast_crds::conditions::{ConditionType, OF_THE_FULL_OPERATOR};
 use holdfast_crds::names::{GROUP, ONE_SHOT, PREFIX, label, previous};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::NodeLocalService;
-use holdfast_crds::support::unsupported;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{ConditionType, OF_THE_FULL_OPERATOR};
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::support::unsupported;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Deserialize as _;
 use serde_json::Value;
 

@@ -20,7 +20,8 @@ use crate::cli::Target;
 use crate::cluster::Cluster;
 use crate::freshness::Checker;
 use crate::operator::LeaseName;
-use crate::{Failure, code, print};
+use crate::{Failure, print};
+use holdfast_terminal::code;
 
 /// How far the migration is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The commands that an administrator runs for a migration. Pure.
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
 use holdfast_crds::names::{label, previous};
-use holdfast_terminal::shell::quote;
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::text::shell::quote;
 use serde_json::Value;
 
 use super::installation::{self, Installation, RELEASE_NAME, RELEASE_NAMESPACE, release};

@@ -2,13 +2,15 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
-use holdfast_crds::operation::{Activity, Kind, Stage};
-use holdfast_crds::requests::RequestKind;
+use holdfast_crds::operations::operation::{Activity, Kind, Stage};
+use holdfast_crds::operations::requests::RequestKind;
 
+use crate::Failure;
 use crate::cluster::{Cluster, Site};
 use crate::operands::OfSite;
+use crate::operations::{removal, replace_disk, withdraw};
 use crate::request::{self, Mode};
-use crate::{Failure, code, removal, replace_disk, withdraw};
+use holdfast_terminal::code;
 
 /// The command line.
 #[derive(Debug, clap::Args)]
@@ -101,7 +103,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use holdfast_crds::names::annotation::cluster as key;
-    use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
+    use holdfast_crds::operations::replace_disk::{DiskRequest, Record, Step};
     use serde_json::{Value, json};
 
     use super::*;
@@ -120,7 +122,7 @@ mod tests {
         assert_eq!(chosen(&annotations, Some(Kind::Rebuild)), Err(code::NOTHING));
 
         let request: DiskRequest = format!("fast/kn-2/{}", id(2)).parse().unwrap();
-        let now = crate::replace_disk::now();
+        let now = crate::operations::replace_disk::now();
         let record = Record::new(&cluster(&json!({}), &json!({})), &request, now).at(Step::NewDisks, now);
         annotations[key::REPLACE_DISK] = record.text().into();
         assert_eq!(chosen(&annotations, None), Ok(Kind::ReplaceDisk));

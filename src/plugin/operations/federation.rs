@@ -1,16 +1,16 @@
 //! The sites of a federation in `status`, and the request for the turn with which `wait --for next` begins.
 
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::federation::{ALWAYS, Federation, SiteReport};
 use holdfast_crds::names::annotation::cluster::REQUEST_TURN;
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::federation::{ALWAYS, Federation, SiteReport};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::style::{Cell, Style, columns, span};
 use crate::verdict::Verdict;
+use holdfast_terminal::style::{Cell, Style, columns, span};
 
 /// The age at which the operator, too, no longer believes a report.
 const OUTDATED_SECONDS: i64 = 900;

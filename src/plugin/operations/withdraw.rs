@@ -1,13 +1,14 @@
 //! H42: `withdraw` and `replace --withdraw`. Both remove a request from the GarageCluster, if admission allows that.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use holdfast_crds::requests::RequestKind;
-use holdfast_reconciler::client::Error;
+use holdfast_crds::operations::requests::RequestKind;
+use holdfast_reconciler::site_requests::Error;
 
+use crate::Failure;
 use crate::cluster::{Cluster, Site};
+use crate::operations::factor;
 use crate::request::{self, Mode, Plan};
 pub use crate::request::{short, withdraw as any};
-use crate::{Failure, factor};
 
 /// Reads the name of any request in the table.
 pub fn parser() -> impl TypedValueParser<Value = RequestKind> {
@@ -65,7 +66,7 @@ mod tests {
             assert_eq!(patch["metadata"]["annotations"], json!({kind.key(): null}));
             assert_eq!(
                 any(&site_with(json!({})), kind).unwrap_err().kind,
-                holdfast_reconciler::client::ErrorKind::Nothing
+                holdfast_reconciler::site_requests::ErrorKind::Nothing
             );
         }
     }

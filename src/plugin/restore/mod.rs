@@ -14,7 +14,8 @@ use kube::ResourceExt as _;
 pub use self::plan::Disk;
 use crate::cluster::{Cluster, Site};
 use crate::operands::OfMember;
-use crate::{Failure, backend, code, helper_pod, print, request};
+use crate::{Failure, backend, helper_pod, print, request};
+use holdfast_terminal::code;
 
 /// Enough to copy a database of some hundred GiB on a slow disk.
 const LONGEST_COPY: Duration = Duration::from_secs(6 * 3600);

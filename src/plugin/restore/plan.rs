@@ -2,18 +2,19 @@
 
 use std::str::FromStr;
 
-use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::names::clean_path;
-use holdfast_crds::spec::DatabaseEngine;
+use holdfast_crds::resources::spec::DatabaseEngine;
+use holdfast_crds::storage::claims::METADATA_MOUNT;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
-use crate::{Failure, backend, code, helper_pod};
-pub use holdfast_reconciler::replace_disk::backend::Disk;
-use holdfast_reconciler::replace_disk::helper_pod::task::{Restore, Task};
+use crate::{Failure, backend, helper_pod};
+pub use holdfast_reconciler::operations::replace_disk::backend::Disk;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::{Restore, Task};
+use holdfast_terminal::code;
 
 /// Garage removes the record of a deletion after this time. An older snapshot brings the object back.
 const TOMBSTONE_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
@@ -123,7 +124,7 @@ fn directory(site: &Site, member: &MemberName) -> String {
 
 /// The engine that the member runs with, which the spec may contradict. On a partly rebuilt site, the members differ.
 fn engine<'s>(site: &'s Site, member: &MemberName) -> Result<&'s str, Failure> {
-    let identity = site.record_of(member).and_then(holdfast_crds::node::GarageNode::node_id);
+    let identity = site.record_of(member).and_then(holdfast_crds::resources::node::GarageNode::node_id);
     let own = identity
         .filter(|_| site.cluster.rebuild().allows_changes())
         .and_then(|id| site.cluster.reported_engine(id));

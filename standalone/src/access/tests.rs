@@ -41,7 +41,7 @@ fn an_address_is_read_as_people_write_it() {
         "user@node-1",
     ] {
         let failure = Address::parse(text, PORT).unwrap_err();
-        assert_eq!(failure.code, crate::code::USAGE, "{text}");
+        assert_eq!(failure.code, holdfast_terminal::code::USAGE, "{text}");
         assert!(
             failure.what.contains("10.0.0.1:3903") && !failure.what.contains("secret"),
             "{}",

@@ -7,7 +7,7 @@ use holdfast_reconciler::observe::{
     LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, Worker, WorkerState,
     ZoneRedundancy,
 };
-use holdfast_reconciler::proof::REPAIRED_TABLES;
+use holdfast_reconciler::operations::proof::REPAIRED_TABLES;
 
 use super::*;
 use crate::access::Address;

@@ -7,9 +7,10 @@ use holdfast_reconciler::garage::TableSizes;
 use holdfast_reconciler::observe::{Core, evaluate};
 use serde::{Deserialize, Serialize};
 
+use crate::Failure;
 use crate::evidence::Record;
 use crate::observation::Observation;
-use crate::{Failure, code};
+use holdfast_terminal::code;
 
 /// No file system stores a block in fewer bytes than this, on average.
 const SMALLEST_BLOCK: u64 = 512;
@@ -167,7 +168,7 @@ pub(super) fn is_elsewhere(hostnames: [Option<&str>; 2], last_address: Option<&s
 mod tests {
     #![allow(clippy::unwrap_used)]
     use holdfast_crds::ids::LayoutVersion;
-    use holdfast_crds::status::Time;
+    use holdfast_crds::reports::status::Time;
     use holdfast_reconciler::garage::Tracker;
     use holdfast_reconciler::observe::Partition;
 

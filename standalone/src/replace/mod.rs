@@ -13,14 +13,14 @@ use std::io::Write as _;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::FullyReplicatedReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::maintenance::refill::swap::Intent;
+use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::shell::quote;
 use holdfast_reconciler::observe::evaluate::{Disk, Room};
 use holdfast_reconciler::observe::{Core, evaluate};
-use holdfast_reconciler::proof::{Settings, Timings};
-use holdfast_terminal::shell::quote;
+use holdfast_reconciler::operations::maintenance::refill::swap::Intent;
+use holdfast_reconciler::operations::proof::{Settings, Timings};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -28,12 +28,13 @@ use self::case::Case;
 use self::target::Target;
 use crate::cli::Replace;
 use crate::observation::Observation;
-use crate::screen::Screen;
 use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
-use crate::style::span;
 use crate::verify::{self, ProofOptions};
-use crate::{Failure, causes, code, content, fetched};
+use crate::{Failure, causes, content, fetched};
+use holdfast_terminal::code;
+use holdfast_terminal::screen::Screen;
+use holdfast_terminal::style::span;
 
 /// An unmet precondition of the proof must last this long. The nodes need some seconds after a layout change.
 const FAILURE_GRACE: Duration = Duration::from_secs(60);

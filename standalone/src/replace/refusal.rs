@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::decimal_size;
-use holdfast_reconciler::maintenance::refill::Waits;
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::text::shell::quote;
+use holdfast_crds::text::units::decimal_size;
 use holdfast_reconciler::observe::{Core, GarageView, evaluate};
-use holdfast_terminal::shell::quote;
+use holdfast_reconciler::operations::maintenance::refill::Waits;
 
 use super::target::Target;
 use super::text::known_as;

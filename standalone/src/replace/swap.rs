@@ -3,19 +3,20 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::reports::status::Time;
 use holdfast_reconciler::act::{Endpoints, Outcome};
-use holdfast_reconciler::maintenance::refill::swap::{Intent, Stage, Swap};
-use holdfast_reconciler::maintenance::refill::{NewProcess, Waits};
 use holdfast_reconciler::observe::{Role, evaluate};
+use holdfast_reconciler::operations::maintenance::refill::swap::{Intent, Stage, Swap};
+use holdfast_reconciler::operations::maintenance::refill::{NewProcess, Waits};
 use jiff::Timestamp;
 
 use super::{Job, Replacing, Target, refusal};
 use crate::observation::{Observation, observe_once};
 use crate::session::remember;
-use crate::{Failure, code, discovery, fetched};
+use crate::{Failure, discovery, fetched};
+use holdfast_terminal::code;
 
 /// Between two observations.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -13,7 +13,8 @@ use crate::cli::Replace;
 use crate::discovery::survey;
 use crate::observation::{Observation, ProbeError, ReachedNode, probe};
 use crate::scopes::Needs;
-use crate::{Failure, causes, code};
+use crate::{Failure, causes};
+use holdfast_terminal::code;
 
 /// The process that answers at the address.
 #[derive(Debug, Clone)]

@@ -1,13 +1,13 @@
 //! What `replace` tells the administrator: the plan, the manual steps and what may follow. Pure.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::decimal_size;
+use holdfast_crds::text::shell::quote;
+use holdfast_crds::text::units::decimal_size;
 use holdfast_reconciler::observe::{Core, Role, evaluate};
-use holdfast_terminal::shell::quote;
 
 use super::case::Case;
 use crate::access::Address;
-use crate::style::span;
+use holdfast_terminal::style::span;
 
 const REFILL: &str = "raise its resync settings for the refill, and restore them afterwards";
 const PROVE: &str = "verify that every block is on every node that should store it";

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::QuotaReason;
-use holdfast_crds::units::count;
+use holdfast_crds::reports::conditions::QuotaReason;
+use holdfast_crds::text::units::count;
 use holdfast_reconciler::garage::{Error, Http};
 use holdfast_reconciler::observe::Core;
 use holdfast_terminal::buckets::{Bucket, Buckets};

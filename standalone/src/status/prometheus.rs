@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use holdfast_crds::buckets::Usage;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use holdfast_terminal::buckets::Buckets;
 use holdfast_terminal::disks::Disks;
 use prometheus_client::collector::Collector;

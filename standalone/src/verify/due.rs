@@ -3,15 +3,16 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use holdfast_crds::conditions::FullyReplicatedReason as Reason;
-use holdfast_crds::schedule::{Cadence, Plan};
-use holdfast_crds::status::{Schedule, Time};
+use holdfast_crds::operations::schedule::{Cadence, Plan};
+use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::reports::status::{Schedule, Time};
+use holdfast_reconciler::controller_runtime::requeue::AFTER_ACTION;
 use holdfast_reconciler::garage::Http;
-use holdfast_reconciler::proof::{self, Condition, Settings, Site};
-use holdfast_reconciler::requeue::AFTER_ACTION;
+use holdfast_reconciler::operations::proof::{self, Condition, Settings, Site};
 use jiff::Timestamp;
 
 use super::{Outcome, outcome, reached, refuse_operated};
+use crate::Failure;
 use crate::access::Access;
 use crate::cli::Verify;
 use crate::discovery::{revisit, survey};
@@ -19,7 +20,7 @@ use crate::evidence::StoredCondition;
 use crate::observation::observe_once;
 use crate::scopes::Needs;
 use crate::session::{Reconciled, Session, doubt, is_unfinished, is_young, remember, site};
-use crate::{Failure, code};
+use holdfast_terminal::code;
 
 /// The flags that make a proof conditional.
 #[derive(Debug, Clone, Default, Args)]
@@ -94,7 +95,7 @@ async fn check(
     let site = Site { schedule: plan, ..site(record, &look, &session.access, clock) };
     let step = proof::step(&site, &look.garage, record.redundancy.as_ref(), now, settings);
     let condition = step.condition.ok_or_else(|| Failure::error("the cluster has no storage"))?;
-    let started_at = |status: &Option<holdfast_crds::status::Redundancy>| {
+    let started_at = |status: &Option<holdfast_crds::reports::status::Redundancy>| {
         status.as_ref()?.verification.as_ref()?.started_at
     };
     if started_at(&step.redundancy) != started_at(&record.redundancy) {

@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use holdfast_crds::conditions::FullyReplicatedReason as Reason;
 use holdfast_crds::ids::{NodeId, is_dns_label, is_dns_subdomain};
 use holdfast_crds::names::{annotation, tag};
-use holdfast_crds::status::Time;
-use holdfast_reconciler::clock::Clock;
+use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::controller_runtime::clock::Clock;
 use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::observe::{Core, GarageView, Partition, evaluate};
-use holdfast_reconciler::proof::{self, Settings};
+use holdfast_reconciler::operations::proof::{self, Settings};
 use jiff::Timestamp;
 
 use super::continues;
@@ -19,9 +19,10 @@ use crate::discovery::{revisit, survey};
 use crate::evidence::Record;
 use crate::observation::{Observation, ProbeError};
 use crate::scopes::Needs;
-use crate::screen::Screen;
 use crate::session::{Session, doubt, remember, site};
-use crate::{Failure, causes, code, speed};
+use crate::{Failure, causes, speed};
+use holdfast_terminal::code;
+use holdfast_terminal::screen::Screen;
 
 /// The first observation, and the state file of this cluster.
 pub(super) async fn open(

@@ -8,11 +8,8 @@ use syn::parse::{ParseStream, Parser as _};
 use syn::visit::{self, Visit};
 use syn::{Attribute, Ident, ItemMod, ItemUse, LitStr, Macro, MetaList, UseTree};
 
-/// A path from the root of its crate, such as `["maintenance", "hold"]`.
+/// A path from the root of its crate, such as `["operations", "proof"]`.
 pub type Module = Vec<String>;
-
-/// The folders whose modules the reconciler re-exports at its root, and names by those paths.
-const GROUPS: [&str; 3] = ["operations", "read", "utilities"];
 
 /// Each module of a crate with the paths that it names. Tests and comments are left out.
 pub struct Imports(pub BTreeMap<Module, BTreeSet<Module>>);
@@ -35,12 +32,6 @@ impl Imports {
             let relative = file.strip_prefix(&root).unwrap().with_extension("");
             let mut module: Module = relative.iter().map(|part| part.to_str().unwrap().to_owned()).collect();
             module.pop_if(|last| last == "mod" || last == "lib");
-            if module.first().is_some_and(|first| GROUPS.contains(&first.as_str())) {
-                module.remove(0);
-                if module.is_empty() {
-                    continue;
-                }
-            }
             if module.iter().any(|part| ["tests", "testing", "bin"].contains(&part.as_str())) {
                 continue;
             }

@@ -6,31 +6,31 @@ use super::imports::{Imports, in_cycles};
 
 /// The layers of the reconciler, lowest first. A module may use only the modules that are listed before it.
 const LAYERS: [(&str, &[&str]); 5] = [
-    ("utilities", &["spans", "clock", "requeue", "status_merge", "finalizers", "lease", "admission"]),
-    ("access to Garage and Kubernetes", &["garage", "act", "caches", "observe"]),
-    ("running a site", &["rollout", "site", "backend", "site_plan", "load"]),
+    ("what any controller needs", &["controller_runtime"]),
+    ("access to Garage and Kubernetes", &["garage", "act", "site_objects::caches", "observe"]),
+    ("running a site", &["operations::rollout", "site", "backend", "site_plan", "site_objects::load"]),
     (
         "decisions",
         &[
-            "proof",
-            "health",
-            "content",
-            "last_check",
-            "disruption",
-            "conflicts",
-            "proof_input",
-            "factor",
+            "operations::proof",
+            "operations::health",
+            "operations::content",
+            "operations::last_check",
+            "operations::disruption",
+            "operations::conflicts",
+            "operations::proof_input",
+            "operations::factor",
             "node_names",
             "status",
-            "maintenance",
-            "removal",
-            "rebuild",
-            "client",
-            "replace_disk",
+            "operations::maintenance",
+            "operations::removal",
+            "operations::rebuild",
+            "site_requests",
+            "operations::replace_disk",
             "buckets",
-            "rpc_secret",
-            "federation",
-            "gateways",
+            "operations::rpc_secret",
+            "operations::federation",
+            "operations::gateways",
         ],
     ),
     ("controllers", &["controllers"]),
@@ -40,33 +40,24 @@ const LAYERS: [(&str, &[&str]); 5] = [
 fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
     let order: Vec<_> =
         LAYERS.iter().flat_map(|(layer, modules)| modules.iter().map(move |m| (*m, *layer))).collect();
-    let position = |module: &str| {
-        let found = order.iter().position(|(known, _)| *known == module);
-        found.unwrap_or_else(|| panic!("add the module {module} to LAYERS"))
+    let position = |path: &[String]| {
+        let path = path.join("::") + "::";
+        order.iter().position(|(known, _)| path.starts_with(&format!("{known}::")))
     };
-    let imports = Imports::of_the_reconciler();
-    let mut upwards = Vec::new();
     // `compat` uses everything, and modules re-export its items at their old paths.
-    for (module, uses) in imports.among_children_of("").into_iter().filter(|(module, _)| *module != "compat")
-    {
-        let own = position(module);
-        for used in uses.into_iter().filter(|used| *used != "compat").map(position).filter(|used| *used > own)
-        {
-            upwards.push(format!("{module} ({}) uses {} ({})", order[own].1, order[used].0, order[used].1));
+    let is_layered = |path: &[String]| path.first().is_some_and(|first| first != "compat");
+    let mut upwards = BTreeSet::new();
+    for (module, paths) in Imports::of_the_reconciler().0.iter().filter(|(module, _)| is_layered(module)) {
+        for path in paths.iter().filter(|path| is_layered(path) && path[0].starts_with(char::is_lowercase)) {
+            let [own, used] = [module, path].map(|it| {
+                position(it).unwrap_or_else(|| panic!("add the module of {} to LAYERS", it.join("::")))
+            });
+            if used > own {
+                upwards.insert(format!("{:?} uses {:?}", order[own], order[used]));
+            }
         }
     }
-    assert_eq!(upwards, [""; 0]);
-}
-
-/// They are re-exported at the root of the crate, where they would bypass the check above.
-#[test]
-fn the_reconciler_does_not_use_its_own_old_paths() {
-    let old =
-        ["controller", "hold", "operate", "pace", "pool", "reading", "refill", "service", "serviced", "sim"];
-    for (module, paths) in &Imports::of_the_reconciler().0 {
-        let found = paths.iter().find(|path| path.first().is_some_and(|first| old.contains(&first.as_str())));
-        assert_eq!(found, None, "in {}", module.join("::"));
-    }
+    assert_eq!(upwards, BTreeSet::new());
 }
 
 #[test]
@@ -90,7 +81,11 @@ fn the_modules_of_a_controller_of_maintenance_of_site_of_validate_and_of_certs_f
     let in_site = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "site");
     let site: BTreeSet<_> = in_site.map(|module| module[..2].join("::")).collect();
     assert!(site.contains("site::members"));
-    for parent in controllers.iter().chain(&site).map(String::as_str).chain(["maintenance", "site"]) {
+    for parent in controllers.iter().chain(&site).map(String::as_str).chain([
+        "operations::maintenance",
+        "controller_runtime",
+        "site",
+    ]) {
         assert_eq!(in_cycles(reconciler.among_children_of(parent)), BTreeMap::new(), "in {parent}");
     }
     assert_eq!(in_cycles(Imports::of("certs").among_children_of("")), BTreeMap::new(), "in certs");
@@ -105,23 +100,5 @@ fn the_plugin_does_not_use_the_standalone_commands() {
     assert!(files.len() > 5);
     for file in files {
         assert!(!std::fs::read_to_string(&file).unwrap().contains("holdfast_alone"), "{}", file.display());
-    }
-}
-
-/// `site` re-exports them, where they would bypass the check for cycles.
-#[test]
-fn the_modules_of_site_do_not_use_its_old_paths() {
-    let imports = Imports::of_the_reconciler();
-    let children = imports.among_children_of("site");
-    let is_old = |path: &[String]| match path {
-        [site, name, ..] => {
-            site == "site" && name.starts_with(char::is_lowercase) && !children.contains_key(name.as_str())
-        }
-        _ => false,
-    };
-    for (module, paths) in
-        imports.0.iter().filter(|(module, _)| module.first().is_some_and(|first| first == "site"))
-    {
-        assert_eq!(paths.iter().find(|path| is_old(path)), None, "in {}", module.join("::"));
     }
 }

@@ -4,6 +4,7 @@
 mod backends;
 mod imports;
 mod layers;
+mod real_paths;
 mod sleeps;
 mod targets;
 

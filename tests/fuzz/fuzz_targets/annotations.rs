@@ -2,7 +2,7 @@
 #![no_main]
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::requests::{HoldRequest, ReplaceRequest, RequestToken};
+use holdfast_crds::operations::requests::{HoldRequest, ReplaceRequest, RequestToken};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|value: &str| {

@@ -1,7 +1,7 @@
 //! Conversion of any bytes: no panic, the result is JSON, and v1beta2 -> v1beta1 -> v1beta2 is the identity.
 #![no_main]
 
-use holdfast_crds::convert::{Version, convert_raw};
+use holdfast_crds::resources::convert::{Version, convert_raw};
 use libfuzzer_sys::fuzz_target;
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 //! Manifest files: no panic in reading, linting, converting and writing.
 #![no_main]
 
-use holdfast_crds::convert::Version;
-use holdfast_crds::convert::stream::convert_stream;
+use holdfast_crds::resources::convert::Version;
+use holdfast_crds::resources::convert::stream::convert_stream;
 use holdfast_crds::lint::{Offline, lint};
 use libfuzzer_sys::fuzz_target;
 

@@ -1,8 +1,8 @@
 //! Review bodies and the objects in them: no panic, and every answer is a ConversionReview.
 #![no_main]
 
-use holdfast_crds::convert::{Version, review};
-use holdfast_crds::json;
+use holdfast_crds::resources::convert::{Version, review};
+use holdfast_crds::text::json;
 use holdfast_crds::validate::{ClusterView, Kind, Lookup, Operation, Request, validate};
 use libfuzzer_sys::fuzz_target;
 use serde_json::Value;

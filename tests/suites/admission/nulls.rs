@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::crd;
 use holdfast_crds::lint::{Offline, lint};
+use holdfast_crds::resources::crd;
 use holdfast_tests::bed::Bed;
 use holdfast_tests::suite::TestResult;
 use http::Method;

@@ -1,6 +1,6 @@
 //! Evaluates a case against the rules, without an API server. The tests of `holdfast-crds` include this file.
 
-use holdfast_crds::convert::{self, Version};
+use holdfast_crds::resources::convert::{self, Version};
 use holdfast_crds::validate::{
     self, ClusterView, Fact, Kind, Lookup, Member, NodeView, Operation, Parent, Request, StoredSite, Verdict,
 };

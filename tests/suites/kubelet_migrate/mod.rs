@@ -18,7 +18,7 @@ use diagnose::{
     a_block_that_no_member_has_is_listed_with_its_object, a_report_has_the_site_and_its_logs_and_no_secret,
     garage_runs_in_a_member_with_its_input_and_its_exit_code, logs_are_merged_and_followed_across_a_crash,
 };
-use holdfast_crds::requests::RequestKind;
+use holdfast_crds::operations::requests::RequestKind;
 use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use examples::the_examples_are_accepted_and_the_first_one_comes_up;
-use holdfast_reconciler::proof::Timings;
+use holdfast_reconciler::operations::proof::Timings;
 use holdfast_tests::bed::{self, Bed, Component, assets};
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::load::{Load, Pace};

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use holdfast_reconciler::garage::Nodes;
-use holdfast_reconciler::proof::Timings;
+use holdfast_reconciler::operations::proof::Timings;
 use holdfast_tests::bed::assets;
 use holdfast_tests::bed::disks::Disks;
 use holdfast_tests::times::let_pass;

@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser as _, Subcommand as _};
 use holdfast_reconciler::garage::Nodes;
-use holdfast_reconciler::proof::{Timings, Workers};
+use holdfast_reconciler::operations::proof::{Timings, Workers};
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::suite::{StandaloneBody, Suite, Test, Tier};

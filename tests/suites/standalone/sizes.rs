@@ -4,8 +4,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use holdfast_crds::status::Redundancy;
-use holdfast_reconciler::proof::Spent;
+use holdfast_crds::reports::status::Redundancy;
+use holdfast_reconciler::operations::proof::Spent;
 use holdfast_tests::bed::{assets, operator_program};
 use tokio::process::Command;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_reconciler::garage::{Nodes, RepairKind};
 use holdfast_reconciler::observe::{Role, StagedChange};
-use holdfast_reconciler::proof::Workers;
+use holdfast_reconciler::operations::proof::Workers;
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::Pace;
 use holdfast_tests::times::sleep;

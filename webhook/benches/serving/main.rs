@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common::{Facts, members};
-use holdfast_crds::convert::Version;
+use holdfast_crds::resources::convert::Version;
 use holdfast_webhook::{CertSlot, Config, Server};
 use processors::{Shares, Ticks};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! The request bodies: reviews in the form that the API server sends.
 
-use holdfast_crds::convert::{Version, convert_value};
+use holdfast_crds::resources::convert::{Version, convert_value};
 use serde_json::{Value, json};
 
 use crate::common;

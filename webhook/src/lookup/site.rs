@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{Fact, StoredSite};
 
 use super::{CachedNodes, KubeLookups};

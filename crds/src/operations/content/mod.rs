@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// A scrub of each storage node, one at a time, and then a proof of redundancy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

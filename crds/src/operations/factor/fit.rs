@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::ResourceExt as _;
 
 use super::FactorRequest;
-use crate::claims::{Volumes, group_capacity, group_size, is_manual, slot_name};
 use crate::ids::{NodeId, Quoted};
-use crate::node::GarageNode;
-use crate::operation::{Kind, Start, Stored};
-use crate::placement::Locations;
-use crate::removal;
-use crate::removal::fit::{self, Disk, Holder};
-use crate::spec::{ConsistencyMode, ZoneRedundancyMode};
-use crate::units::count;
-use crate::v1beta2::GarageCluster;
+use crate::operations::operation::{Kind, Start, Stored};
+use crate::operations::removal;
+use crate::operations::removal::fit::{self, Disk, Holder};
+use crate::resources::node::GarageNode;
+use crate::resources::spec::{ConsistencyMode, ZoneRedundancyMode};
+use crate::resources::v1beta2::GarageCluster;
+use crate::storage::claims::{Volumes, group_capacity, group_size, is_manual, slot_name};
+use crate::storage::placement::Locations;
+use crate::text::units::count;
 
 /// What an administrator is told before the change.
 pub const UNSUPPORTED: &str = "Garage does not officially support a change of the replication factor. Make sure that you have a backup of the objects";

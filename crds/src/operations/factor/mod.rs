@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::NodeId;
 use crate::names::annotation::cluster::RAISE_FACTOR;
-use crate::requests::InvalidRequest;
-use crate::status::Time;
-use crate::units::count;
-use crate::v1beta2::GarageCluster;
+use crate::operations::requests::InvalidRequest;
+use crate::reports::status::Time;
+use crate::resources::v1beta2::GarageCluster;
+use crate::text::units::count;
 
 /// The highest factor that the spec accepts.
 const HIGHEST: u8 = 7;
@@ -73,7 +73,7 @@ pub struct FactorChange {
     pub opened_at: Option<Time>,
     /// What the operator needs to resume.
     #[serde(default)]
-    #[schemars(schema_with = "crate::schema::object")]
+    #[schemars(schema_with = "crate::resources::schema::object")]
     pub evidence: FactorEvidence,
 }
 

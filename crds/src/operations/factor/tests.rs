@@ -74,7 +74,8 @@ impl Site {
             Some(&new),
         )
         .unwrap();
-        let nodes: Vec<crate::node::GarageNode> = serde_json::from_value(json!(self.nodes)).unwrap();
+        let nodes: Vec<crate::resources::node::GarageNode> =
+            serde_json::from_value(json!(self.nodes)).unwrap();
         let mut lookup = Lookup {
             members: Fact::Known(nodes.iter().filter_map(Member::of).collect()),
             ..Lookup::default()

@@ -6,15 +6,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::conditions::ConditionType;
 use crate::ids::{LayoutVersion, NodeId};
 use crate::names::annotation::cluster::{REQUEST_TURN, SKIP_SITE, UNMANAGED_NODES};
 use crate::names::h16;
-use crate::requests::InvalidRequest;
-use crate::spec::SiteRole;
-use crate::status::Time;
-use crate::v1beta2::GarageCluster;
-use crate::{rebuild, schema};
+use crate::operations::rebuild;
+use crate::operations::requests::InvalidRequest;
+use crate::reports::conditions::ConditionType;
+use crate::reports::status::Time;
+use crate::resources::schema;
+use crate::resources::spec::SiteRole;
+use crate::resources::v1beta2::GarageCluster;
 
 /// The value of `request-turn` that asks again after each turn.
 pub const ALWAYS: &str = "always";

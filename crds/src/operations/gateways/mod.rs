@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::conditions::ConditionType;
 use crate::ids::NodeId;
-use crate::node::{Backing, GarageNode};
-use crate::rollout::MemberRollout;
-use crate::spec::LayoutPolicy;
-use crate::status::Time;
-use crate::v1beta2::{GarageCluster, GarageClusterSpec};
+use crate::operations::rollout::MemberRollout;
+use crate::reports::conditions::ConditionType;
+use crate::reports::status::Time;
+use crate::resources::node::{Backing, GarageNode};
+use crate::resources::spec::LayoutPolicy;
+use crate::resources::v1beta2::{GarageCluster, GarageClusterSpec};
 
 /// The highest `spec.gateway.replicas`.
 pub const LIMIT: usize = 50;

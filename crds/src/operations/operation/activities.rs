@@ -1,17 +1,17 @@
 //! Q1: derives the open operations from what is stored.
 
 use super::{Activity, Detail, ForProofs, Kind, Stage};
-use crate::factor::FactorPhase;
-use crate::gateways;
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_DISK, REPLACE_IDENTITY};
-use crate::node::GarageNode;
-use crate::removal::{self, RemovalPhase};
-use crate::replace_disk::{Record, Step};
-use crate::requests::{HoldRequest, ReplaceRequest, RequestKind};
-use crate::rollout::RenewalPhase;
-use crate::status::{NodeLocalService, Redundancy, ServicePhase, SpentRequests, Time};
-use crate::v1beta2::GarageCluster;
+use crate::operations::factor::FactorPhase;
+use crate::operations::gateways;
+use crate::operations::removal::{self, RemovalPhase};
+use crate::operations::replace_disk::{Record, Step};
+use crate::operations::requests::{HoldRequest, ReplaceRequest, RequestKind};
+use crate::operations::rollout::RenewalPhase;
+use crate::reports::status::{NodeLocalService, Redundancy, ServicePhase, SpentRequests, Time};
+use crate::resources::node::GarageNode;
+use crate::resources::v1beta2::GarageCluster;
 use crate::validate::Service;
 
 /// The objects of a site. A reconcile replaces the two records with those that it has just decided.

@@ -14,8 +14,8 @@ use serde::Serialize;
 pub use self::activities::Stored;
 pub use self::table::Start;
 pub(crate) use self::table::reference_page;
-use crate::factor::FactorChange;
-use crate::status::Time;
+use crate::operations::factor::FactorChange;
+use crate::reports::status::Time;
 
 /// Declares the kinds together with their list, so that none can be left out.
 macro_rules! kinds {

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::table::cell;
 use super::*;
 use crate::names::annotation::cluster as key;
-use crate::replace_disk::{DiskRequest, Record, Step};
-use crate::v1beta2::GarageCluster;
+use crate::operations::replace_disk::{DiskRequest, Record, Step};
+use crate::resources::v1beta2::GarageCluster;
 
 const AT: &str = "2026-01-02T03:00:00Z";
 const STAGES: [Stage; 3] = [Stage::Requested, Stage::Running, Stage::Paused];

@@ -1,12 +1,12 @@
 //! V35: whether a site can be rebuilt. Admission checks the request, and the reconciler checks again before each member.
 
-use crate::claims::{Volume, Volumes};
-use crate::node::{GarageNode, PartitionStatus};
-use crate::operation::{Kind, Start, Stored};
-use crate::removal::{self, fit};
-use crate::spec::DatabaseEngine;
-use crate::units::coarse_size;
-use crate::v1beta2::GarageCluster;
+use crate::operations::operation::{Kind, Start, Stored};
+use crate::operations::removal::{self, fit};
+use crate::resources::node::{GarageNode, PartitionStatus};
+use crate::resources::spec::DatabaseEngine;
+use crate::resources::v1beta2::GarageCluster;
+use crate::storage::claims::{Volume, Volumes};
+use crate::text::units::coarse_size;
 
 /// The part of a new volume that the data may fill, in percent. The rest is for the file system and for writes during the rebuild.
 const USABLE_PERCENT: u128 = 90;

@@ -7,15 +7,15 @@ mod tests;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::claims::{self, Claim, Volumes};
 use crate::ids::NodeId;
 use crate::names::annotation::cluster::{REBUILD, REBUILD_PAUSED};
-use crate::node::GarageNode;
-use crate::replace_disk::Step;
-use crate::requests::RequestToken;
-use crate::spec::DatabaseEngine;
-use crate::status::{SpentRequests, Time};
-use crate::v1beta2::GarageCluster;
+use crate::operations::replace_disk::Step;
+use crate::operations::requests::RequestToken;
+use crate::reports::status::{SpentRequests, Time};
+use crate::resources::node::GarageNode;
+use crate::resources::spec::DatabaseEngine;
+use crate::resources::v1beta2::GarageCluster;
+use crate::storage::claims::{self, Claim, Volumes};
 
 /// The current or last rolling rebuild.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@ use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
 use super::*;
-use crate::convert::Version;
+use crate::resources::convert::Version;
 use crate::validate::{self, Fact, Kind, Lookup, Member, Operation, Request, Rule, StoredSite, Verdict};
 
 fn merged(mut base: Value, patch: &Value) -> Value {

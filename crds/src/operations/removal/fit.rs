@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{NodeId, Quoted};
-use crate::placement::Locations;
-use crate::units::count;
-use crate::v1beta2::GarageCluster;
+use crate::resources::v1beta2::GarageCluster;
+use crate::storage::placement::Locations;
+use crate::text::units::count;
 
 /// Garage's default block size.
 const BLOCK_SIZE: u64 = 1 << 20;

@@ -14,8 +14,8 @@ pub use request::{
 };
 
 use crate::ids::{LayoutVersion, MemberName, NodeId};
-use crate::status::Time;
-use crate::v1beta2::GarageCluster;
+use crate::reports::status::Time;
+use crate::resources::v1beta2::GarageCluster;
 
 /// The most removed members that the status keeps.
 pub const MAX_REMOVED: usize = 256;

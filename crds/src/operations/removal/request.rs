@@ -3,13 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::claims;
 use crate::ids::NodeId;
 use crate::names::label;
-use crate::node::GarageNode;
-use crate::requests::RemovalRequestKind::{AcknowledgeLostSource, Drain};
-use crate::spec::{ConsistencyMode, SiteRole};
-use crate::v1beta2::GarageCluster;
+use crate::operations::requests::RemovalRequestKind::{AcknowledgeLostSource, Drain};
+use crate::resources::node::GarageNode;
+use crate::resources::spec::{ConsistencyMode, SiteRole};
+use crate::resources::v1beta2::GarageCluster;
+use crate::storage::claims;
 
 /// A request to remove a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

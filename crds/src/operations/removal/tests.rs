@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 
 use super::fit::{Disk, Holder, check};
 use super::*;
-use crate::node::GarageNode;
+use crate::resources::node::GarageNode;
 
 /// Sizes are in GiB, on a disk of 1,000.
 fn holder(zone: &str, capacity: u64, stored: u64, available: u64) -> Holder {

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::MemberName;
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// An entry of `status.keptVolumes`, and the value of the annotation `kept-for` of the volume.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -10,9 +10,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{DiskRequest, METADATA, Selection, Swap};
 use crate::ids::{KubernetesNodeName, MemberName, NodeId};
 use crate::names::annotation::cluster::{REPLACE_DISK, VERIFY_REDUNDANCY};
-use crate::requests::{HoldRequest, ReplaceRequest, RequestToken};
-use crate::status::{Time, Verification};
-use crate::v1beta2::GarageCluster;
+use crate::operations::requests::{HoldRequest, ReplaceRequest, RequestToken};
+use crate::reports::status::{Time, Verification};
+use crate::resources::v1beta2::GarageCluster;
 
 /// The PersistentVolume of each claim.
 pub type VolumeOfClaim = BTreeMap<String, String>;

@@ -8,8 +8,8 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 use super::Selection;
 use crate::ids::{KubernetesNodeName, MemberName, NodeId};
 use crate::names::annotation::cluster as key;
-use crate::requests::{Acknowledgement, InvalidRequest, ReplaceRequest};
-use crate::v1beta2::GarageCluster;
+use crate::operations::requests::{Acknowledgement, InvalidRequest, ReplaceRequest};
+use crate::resources::v1beta2::GarageCluster;
 
 /// What is escaped in a directory, so that it stays one word.
 const IN_A_WORD: &AsciiSet = &CONTROLS.add(b' ').add(b'%');

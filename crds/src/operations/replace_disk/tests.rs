@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::names::annotation::cluster as key;
-use crate::status::Time;
-use crate::v1beta2::GarageCluster;
+use crate::reports::status::Time;
+use crate::resources::v1beta2::GarageCluster;
 use crate::validate::{self, Fact, Kind, Lookup, Member, Operation, Verdict, Version};
 
 fn identity() -> String {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// Longest `verify-redundancy` token, in characters.
 pub const REQUEST_TOKEN_MAX: usize = 253;

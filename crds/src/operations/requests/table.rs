@@ -7,10 +7,10 @@
 //! `remove --withdraw`, the reference page and the chart's webhook filter derive from them. They are not protected from Flux.
 
 use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken, RestartRequest};
-use crate::factor::FactorRequest;
 use crate::names::annotation::{cluster as key, node as node_key};
-use crate::replace_disk::{DiskRequest, check_confirmation};
-use crate::status::SpentRequests;
+use crate::operations::factor::FactorRequest;
+use crate::operations::replace_disk::{DiskRequest, check_confirmation};
+use crate::reports::status::SpentRequests;
 
 /// Checks the syntax of a value.
 pub type SyntaxCheck = fn(&str) -> Result<(), InvalidRequest>;
@@ -341,7 +341,7 @@ requests! {
     },
     /// `skip-site`.
     SkipSite => RequestSpec {
-        check: Some(|value| crate::federation::skipped_sites(value).map(drop)),
+        check: Some(|value| crate::operations::federation::skipped_sites(value).map(drop)),
         protect_from_flux: true,
         ..RequestSpec::new(
             key::SKIP_SITE,
@@ -351,7 +351,7 @@ requests! {
     },
     /// `unmanaged-nodes`.
     UnmanagedNodes => RequestSpec {
-        check: Some(|value| crate::federation::unmanaged_nodes(value).map(drop)),
+        check: Some(|value| crate::operations::federation::unmanaged_nodes(value).map(drop)),
         protect_from_flux: true,
         ..RequestSpec::new(
             key::UNMANAGED_NODES,
@@ -435,7 +435,7 @@ impl RequestKind {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::node::GarageNode;
+    use crate::resources::node::GarageNode;
     use crate::validate::NodeView;
 
     #[test]

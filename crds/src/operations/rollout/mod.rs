@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{MemberName, NodeId};
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// The state that a rollout keeps between reconciliations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::names::annotation::cluster::CHANGE_RPC_SECRET;
-use crate::rebuild;
-use crate::status::{SpentRequests, Time};
-use crate::v1beta2::GarageCluster;
+use crate::operations::rebuild;
+use crate::reports::status::{SpentRequests, Time};
+use crate::resources::v1beta2::GarageCluster;
 
 /// What an administrator is told before the change.
 pub const DOWNTIME: &str = "All members restart together, so clients get errors until they run again, which usually takes less than two minutes";

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp, Zoned};
 
 use super::{Field, Invalid, SHORTEST};
 use crate::ids::Quoted;
-use crate::status::Time;
+use crate::reports::status::Time;
 
 /// The longest schedule, in bytes. One that lists every hour, day and month is shorter.
 const MAX_LENGTH: usize = 256;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use self::cron::Cron;
 use crate::ids::Quoted;
-use crate::spec::RedundancyVerification;
-use crate::status::Time;
-use crate::units::DurationText;
+use crate::reports::status::Time;
+use crate::resources::spec::RedundancyVerification;
+use crate::text::units::DurationText;
 
 /// The shortest time between two scheduled proofs, in seconds. Even the proof of an empty site takes a quarter of that.
 pub const SHORTEST: i64 = 3600;

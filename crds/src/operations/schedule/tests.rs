@@ -82,7 +82,7 @@ fn empty_and_null_values_are_unset_and_the_spelling_of_a_value_does_not_change_i
 
 #[test]
 fn admission_validates_a_changed_schedule_in_both_versions_and_leaves_an_unchanged_one() {
-    use crate::convert::{Version, convert_value};
+    use crate::resources::convert::{Version, convert_value};
     use crate::validate::{Kind, Lookup, Operation, Request, validate};
     let bad =
         json!({"schedule": "* * * * *", "timeZone": "Europe/Paris", "interval": "", "afterOutage": true});

@@ -1,6 +1,6 @@
 //! The next steps that differ for a member on claims.
 
-use crate::conditions::ConditionType::{
+use crate::reports::conditions::ConditionType::{
     self, NodeLocalIdentityReplaced, NodeLocalOutOfService, NodeLocalPoolsReady,
 };
 

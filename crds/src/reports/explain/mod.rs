@@ -3,7 +3,7 @@
 
 mod claims;
 
-use crate::conditions::ConditionType;
+use crate::reports::conditions::ConditionType;
 
 /// Whether an administrator has to act on a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -1012,11 +1012,11 @@ table! {
 mod tests {
     #![allow(clippy::panic)]
     use super::*;
-    use crate::conditions::{
+    use crate::reports::conditions::{
         AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, IgnoredReason,
         InUseReason, LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason, UnownedKeysReason,
     };
-    use crate::conditions::{
+    use crate::reports::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
         FederationVerifiedReason, FullyReplicatedReason, GatewayReason, IdentityReplacedReason,
         MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,

@@ -10,8 +10,8 @@ pub use self::redundancy::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
     Redundancy, Schedule, Scope, StorageNodes, Trigger, Verification,
 };
-pub use crate::cluster_status::GarageClusterStatus;
 use crate::ids::{LayoutVersion, MemberName, NodeId};
+pub use crate::reports::cluster_status::GarageClusterStatus;
 
 // Times are whole seconds, RFC 3339: `TimeSeconds` in this module guarantees it.
 /// A point in time in whole seconds.
@@ -243,7 +243,7 @@ impl SpentRequests {
     }
 
     /// Whether this request replaces no disk.
-    pub fn has_disk_request(&self, request: &crate::replace_disk::DiskRequest) -> bool {
+    pub fn has_disk_request(&self, request: &crate::operations::replace_disk::DiskRequest) -> bool {
         self.disk_replacements.contains(&request.key())
     }
 

@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Time;
-use crate::databases::DatabaseRecord;
 use crate::ids::{LayoutVersion, NodeId};
-use crate::schema;
+use crate::reports::databases::DatabaseRecord;
+use crate::resources::schema;
 
 /// `status.redundancy`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

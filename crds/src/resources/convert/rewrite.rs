@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use crate::manifest::{Node, comments, has_placeholder, read_yaml, to_yaml};
+use crate::text::manifest::{Node, comments, has_placeholder, read_yaml, to_yaml};
 
 /// The mappings whose fields conversion moves or changes one by one. Everything below them stays whole.
 const SPLIT: [&[&str]; 6] =
@@ -218,9 +218,9 @@ impl<'s> Source<'s> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-    use crate::convert::Version;
-    use crate::convert::stream::convert_stream;
-    use crate::manifest::read;
+    use crate::resources::convert::Version;
+    use crate::resources::convert::stream::convert_stream;
+    use crate::text::manifest::read;
 
     const OLD: &str = "\
 # The site in the cellar.

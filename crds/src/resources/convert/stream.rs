@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::rewrite::rewrite;
 use super::{CARRIED_ANNOTATION, ConvertError, Version, convert_value};
-use crate::manifest::{Format, Position, read};
 use crate::names::{GROUP, meant_kind};
-use crate::units::count;
+use crate::text::manifest::{Format, Position, read};
+use crate::text::units::count;
 
 /// A stream that was not converted; nothing of it is written then.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::units::{DurationText, InvalidUnit, Quantity};
+use crate::text::units::{DurationText, InvalidUnit, Quantity};
 
 /// A key of a Secret in the same namespace.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

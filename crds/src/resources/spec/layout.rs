@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SecretKeyRef;
-use crate::schema;
-use crate::units::Quantity;
+use crate::resources::schema;
+use crate::text::units::Quantity;
 
 /// `spec.layoutManagement`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

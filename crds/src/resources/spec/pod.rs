@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::schema;
-use crate::units::Quantity;
+use crate::resources::schema;
+use crate::text::units::Quantity;
 
 /// The name of a Secret in the same namespace.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

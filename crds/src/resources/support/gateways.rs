@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Unsupported, Values, asks_for_something};
-use crate::gateways::{DEFAULT_REPLICAS, LIMIT};
+use crate::operations::gateways::{DEFAULT_REPLICAS, LIMIT};
 
 pub(super) fn is_edge(object: &Value) -> bool {
     let spec = &object["spec"];

@@ -8,8 +8,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::convert::{Version, convert_value};
 use crate::ids::Quoted;
+use crate::resources::convert::{Version, convert_value};
 use crate::validate::{ascii, unit_slips};
 
 mod gateways;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{CLUSTER, NODE, Row, Support, Values};
-use crate::convert::fields::FLAT;
+use crate::resources::convert::fields::FLAT;
 
 fn listed(names: impl Iterator<Item = String>) -> String {
     names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")

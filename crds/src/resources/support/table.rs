@@ -56,7 +56,7 @@ fn runs_members(object: &Value) -> bool {
     has_storage(object) && object["spec"]["connectTo"].is_null()
 }
 
-/// As [`crate::claims::group_size`], for a spec that may hold placeholders.
+/// As [`crate::storage::claims::group_size`], for a spec that may hold placeholders.
 fn has_default_group(object: &Value) -> bool {
     let spec = &object["spec"];
     let of_tier = spec["storage"]["layoutPolicy"].as_str().filter(|policy| !policy.is_empty());

@@ -6,8 +6,8 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use serde_json::json;
 
 use super::*;
-use crate::convert::fields::FLAT;
-use crate::crd;
+use crate::resources::convert::fields::FLAT;
+use crate::resources::crd;
 
 /// Fields whose content is a Kubernetes type that the operator passes on or reads whole.
 const WHOLE: [&str; 13] = [

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use crate::ids::Quoted;
 use crate::names::{DiskLayout, clean_path, overlap};
-use crate::spec::{LayoutPolicy, VolumeSpec, VolumeType};
-use crate::units::Quantity;
-use crate::v1beta2::{GarageClusterSpec, StorageTier};
+use crate::resources::spec::{LayoutPolicy, VolumeSpec, VolumeType};
+use crate::resources::v1beta2::{GarageClusterSpec, StorageTier};
+use crate::text::units::Quantity;
 
 #[cfg(test)]
 mod tests;

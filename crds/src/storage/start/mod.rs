@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::ids::NodeId;
 use crate::names::annotation::cluster::ALLOW_START;
 use crate::names::{ClusterId, h16, tag};
-use crate::status::Time;
-use crate::v1beta2::GarageCluster;
+use crate::reports::status::Time;
+use crate::resources::v1beta2::GarageCluster;
 
 /// The name of the init container, and of its volume with the list.
 pub const CHECK_DISKS: &str = "holdfast-check-disks";

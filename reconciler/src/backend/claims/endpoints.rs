@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::claims::{group_size, slot_name};
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::label;
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::claims::{group_size, slot_name};
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt as _;
 use serde::Deserialize;

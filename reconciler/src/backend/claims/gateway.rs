@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::claims::{Volumes, gateway_storage};
-use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::gateways::tier_name;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::workload::GATEWAY_DATA_MARKER;
 use holdfast_crds::names::label;
-use holdfast_crds::node::{GarageNode, GarageNodeSpec, NodeNetwork};
-use holdfast_crds::spec::PvcRetention;
-use holdfast_crds::v1beta2::GatewayTier;
+use holdfast_crds::operations::gateways::tier_name;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::node::{GarageNode, GarageNodeSpec, NodeNetwork};
+use holdfast_crds::resources::spec::PvcRetention;
+use holdfast_crds::resources::v1beta2::GatewayTier;
+use holdfast_crds::storage::claims::{Volumes, gateway_storage};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};

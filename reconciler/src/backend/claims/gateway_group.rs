@@ -1,11 +1,11 @@
 //! The generated GarageNodes of `spec.gateway`.
 
-use holdfast_crds::claims::gateway_storage;
-use holdfast_crds::gateways::slot_name;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::v1beta2::{GarageCluster, GatewayTier};
+use holdfast_crds::operations::gateways::slot_name;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::{GarageCluster, GatewayTier};
+use holdfast_crds::storage::claims::gateway_storage;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 

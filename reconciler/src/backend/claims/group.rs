@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::{
-    Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual, slot_name,
-};
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::units::{Quantity, amount};
-use holdfast_crds::v1beta2::{GarageCluster, StorageTier};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::v1beta2::{GarageCluster, StorageTier};
+use holdfast_crds::storage::claims::{
+    Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual, slot_name,
+};
+use holdfast_crds::text::units::{Quantity, amount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};

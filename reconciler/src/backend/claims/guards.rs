@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;

@@ -2,11 +2,11 @@
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use holdfast_crds::claims::group_size;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, label, tag};
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::claims::group_size;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt as _};
 

@@ -3,10 +3,10 @@
 //! `spec.storage.replicas` defaults to 3, and earlier releases ignored it. A site that they ran with only its pools must not gain
 //! members when the operator is upgraded.
 
-use holdfast_crds::claims::group_size;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::cluster::RUN_CLAIM_MEMBERS;
 use holdfast_crds::names::label;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::group_size;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;

@@ -1,11 +1,11 @@
 //! The claims that only a rolling rebuild can bring to the spec: those with another storage class or a larger size (U4).
 
-use holdfast_crds::claims::{ClaimSpec, Volume, Volumes};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::rebuild::wanted_volumes;
-use holdfast_crds::status::ServicePhase;
-use holdfast_crds::units::{amount, coarse_size};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::rebuild::wanted_volumes;
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::{ClaimSpec, Volume, Volumes};
+use holdfast_crds::text::units::{amount, coarse_size};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;

@@ -1,7 +1,7 @@
 //! The StatefulSet, the claims and the configuration of a member on claims.
 
-use holdfast_crds::claims::{ClaimSpec, Volume, Volumes};
 use holdfast_crds::names::{annotation, label};
+use holdfast_crds::storage::claims::{ClaimSpec, Volume, Volumes};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Map, Value, json};
 

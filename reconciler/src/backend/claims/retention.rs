@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::claims::{Volumes, group_size, slot_name};
 use holdfast_crds::names::annotation::workload::GARAGE_NODE_UID;
 use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, label};
-use holdfast_crds::spec::PvcRetention;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::spec::PvcRetention;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::{Volumes, group_size, slot_name};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

@@ -1,8 +1,8 @@
 //! Removes a member on claims from Kubernetes, and follows the retention policy for its claims (D9).
 
-use holdfast_crds::claims::{self, Volumes};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::spec::PvcRetention;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::spec::PvcRetention;
+use holdfast_crds::storage::claims::{self, Volumes};
 use kube::ResourceExt as _;
 
 use super::{group, retention, switch};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
-use holdfast_crds::status::ServicePhase;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::storage::claims::Volumes;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, Pod};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::is_manual;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::label::{
     CLUSTER, NODE, SCALE_TARGET, STORAGE_GROUP, STORAGE_GROUP_DEFAULT, TIER, TIER_STORAGE,
 };
+use holdfast_crds::storage::claims::is_manual;
 
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;

@@ -1,9 +1,9 @@
 //! When a claim starts from the backup that `dataSourceRef` names (N126).
 
-use holdfast_crds::claims::{Claim, ClaimSpec, Volume, Volumes};
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::names::annotation::workload::GARAGE_NODE_UID;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::{Claim, ClaimSpec, Volume, Volumes};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::Value;

@@ -1,12 +1,13 @@
 //! Completes each GarageNode with the settings of its cluster.
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::node::{GarageNode, GarageNodeSpec};
-use holdfast_crds::spec::PodFields;
-use holdfast_crds::v1beta2::StorageTier;
-use holdfast_crds::{destructive, extras};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::extras;
+use holdfast_crds::resources::node::{GarageNode, GarageNodeSpec};
+use holdfast_crds::resources::spec::PodFields;
+use holdfast_crds::resources::v1beta2::StorageTier;
+use holdfast_crds::storage::claims::Volumes;
+use holdfast_crds::storage::destructive;
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use kube::ResourceExt as _;
 use serde_json::Value;

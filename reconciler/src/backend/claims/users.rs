@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use holdfast_crds::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
-use holdfast_crds::units::{Quantity, amount};
+use holdfast_crds::storage::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
+use holdfast_crds::text::units::{Quantity, amount};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;

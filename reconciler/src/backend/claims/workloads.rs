@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::claims::{Volume, Volumes};
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::workload::{CONFIG_HASH, GARAGE_NODE_UID};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::{Volume, Volumes};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::{Resource, ResourceExt as _};

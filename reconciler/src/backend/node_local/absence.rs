@@ -3,8 +3,8 @@
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName};
+use holdfast_crds::reports::conditions::PoolsReason;
 use kube::core::Selector;
 
 use super::membership::Members;

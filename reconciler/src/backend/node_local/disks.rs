@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::disks::{DiskMove, moves};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, DiskLayout, annotation::workload};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::disks::{DiskMove, moves};
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;

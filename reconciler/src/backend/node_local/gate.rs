@@ -1,8 +1,8 @@
 //! The scheduling gate of a pool's Pods. It is removed only where this exact Pod may run (N6).
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::{self, SCHEDULING_GATE, annotation, label};
+use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId, PoolName};
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::names::{ClusterId, tag};
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::core::{Selector, SelectorExt as _};
 use kube::{Client, ResourceExt as _};

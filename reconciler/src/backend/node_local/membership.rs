@@ -4,10 +4,10 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId};
 use holdfast_crds::names::{self, HostPathClaim, PREFIX, annotation, fence};
-use holdfast_crds::status::ServicePhase;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::ServicePhase;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;

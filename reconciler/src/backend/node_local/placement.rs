@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, label};
+use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::core::v1::{Affinity, Node, Taint, Toleration};
 use kube::ResourceExt as _;
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Describes the pool members in the form that every backend shares, and explains why one has no process.
 
-use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::reports::conditions::PoolsReason;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;

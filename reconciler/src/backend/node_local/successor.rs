@@ -1,8 +1,8 @@
 //! Finds the successor of a machine that is permanently gone and replaced under another name (R12).
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
 
 use super::membership::Member;
 use super::{PoolMember, absence, pins, records};

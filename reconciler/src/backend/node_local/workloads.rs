@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, annotation, fence, label};
+use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

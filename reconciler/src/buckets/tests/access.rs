@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::{GarageReferenceGrant, ImportKey};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 
 use super::*;
 use crate::buckets::handover::{Heir, Origin};

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use holdfast_crds::buckets::names::{BUCKET_FINALIZER, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS};
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageBucket, GarageBucketStatus, Name, check_bucket};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, DeletionReason, LifecycleReason};
+use holdfast_crds::reports::conditions::{
+    AccessReason, Condition, ConditionType, DeletionReason, LifecycleReason,
+};
 use jiff::Timestamp;
 use serde_json::json;
 use tokio::time::Instant;

@@ -1,10 +1,10 @@
 //! Finds the Admin API of a GarageCluster: its running members, or the URL of a handle.
 
 use holdfast_crds::buckets::{Name, set};
-use holdfast_crds::conditions::AccessReason;
 use holdfast_crds::names::{ClusterId, annotation, parse_rpc_secret, rpc_fingerprint};
-use holdfast_crds::spec::{ConnectTo, ConnectToClusterRef, SecretKeyRef};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::AccessReason;
+use holdfast_crds::resources::spec::{ConnectTo, ConnectToClusterRef, SecretKeyRef};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use kube::core::ObjectMeta;

@@ -2,9 +2,9 @@
 
 use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, RESOLVED_IMPORT, import_snapshot};
 use holdfast_crds::buckets::{GarageBucket, GarageKey, ImportKey, Name};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, CredentialsReason};
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, CredentialsReason};
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::{Catalog, GarageReferenceGrant, GarageReferenceGrantStatus, Name, check_grant};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, InUseReason};
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, InUseReason};
 use jiff::Timestamp;
 
 use super::filing::{Source, file};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::Name;
-use holdfast_crds::conditions::{Condition, ConditionType, HandleReason};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{Condition, ConditionType, HandleReason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde_json::json;
 

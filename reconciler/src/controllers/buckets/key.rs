@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT};
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, Problem, ToKind, check_key};
-use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{Kind, Shared};
 use crate::act::{DEADLINE, FIELD_MANAGER, NewEvent};
 use crate::buckets::Failure;
-use crate::status_merge::replacing;
+use crate::controller_runtime::status_merge::replacing;
 
 pub(super) fn api(client: &Client, kind: Kind, namespace: Option<&str>) -> Api<DynamicObject> {
     match namespace {

@@ -1,7 +1,7 @@
 //! Creates nothing in a Garage that has lost its buckets or keys, until an administrator confirms that (B21).
 
 use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
-use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::reports::conditions::ConditionType;
 
 use super::connect::Connection;
 use super::filing::Cataloged;

@@ -1,7 +1,7 @@
 //! Metrics of the bucket and key controllers.
 
 use holdfast_crds::buckets::{Catalog, Name};
-use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::reports::conditions::ConditionType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

@@ -40,7 +40,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use holdfast_crds::buckets::{GarageBucket, GarageKey, GarageReferenceGrant, Name};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 use kube::runtime::controller::{Action as Requeue, Config, applier};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
 use holdfast_crds::buckets::{GarageKey, Name, Referrer, is_released};
-use holdfast_crds::conditions::{AccessReason, AdoptionReason, Condition, ConditionType};
+use holdfast_crds::reports::conditions::{AccessReason, AdoptionReason, Condition, ConditionType};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 use kube::ResourceExt as _;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::conditions::AccessReason;
+use holdfast_crds::reports::conditions::AccessReason;
 use jiff::Timestamp;
 
 use super::connect::leaving;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_crds::buckets::PreviousKey;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 
 use super::connect::Connection;

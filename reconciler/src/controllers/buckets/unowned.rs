@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::Name;
-use holdfast_crds::conditions::{ConditionType, UnownedKeysReason};
+use holdfast_crds::reports::conditions::{ConditionType, UnownedKeysReason};
 use jiff::Timestamp;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::channel::oneshot;
 use holdfast_crds::buckets::{GarageBucket, GarageKey, GarageReferenceGrant, Name, names};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::DynamicObject;
 use kube::core::PartialObjectMeta;
@@ -196,7 +196,7 @@ impl Watches<'_> {
                         if !std::mem::replace(&mut is_failing, true) {
                             tracing::warn!(
                                 kind,
-                                error = crate::caches::explain(&error),
+                                error = crate::site_objects::caches::explain(&error),
                                 "watch for buckets and keys failed; retrying"
                             );
                         }

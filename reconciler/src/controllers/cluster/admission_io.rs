@@ -10,8 +10,8 @@ use kube::{Api, ResourceExt as _};
 use tokio::time::{Instant, sleep};
 
 use crate::act::FIELD_MANAGER;
-use crate::admission::{self, Freed};
 use crate::backend::next_pod::{self, Succession};
+use crate::controller_runtime::admission::{self, Freed};
 use crate::observe::KubernetesView;
 
 /// For how long the answers are used while nothing changes. Policies and quotas are not watched.

@@ -1,9 +1,9 @@
 //! Reads the inputs of the members' health and of the proof of content, and writes the results.
 
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::health::MemberHealth;
-use holdfast_crds::status::Time;
-use holdfast_crds::units::count;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::health::MemberHealth;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::units::count;
 use kube::ResourceExt as _;
 
 use super::read::{Live, target};
@@ -11,8 +11,8 @@ use super::{Error, Shared};
 use crate::act::{Action, Clients, Endpoints, Event};
 use crate::node_names::Places;
 use crate::observe::Observation;
+use crate::operations::{content, health, proof};
 use crate::status::Parts;
-use crate::{content, health, proof};
 
 /// What one reconcile decided.
 pub(super) struct Decision {

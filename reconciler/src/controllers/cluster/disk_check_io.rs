@@ -1,6 +1,6 @@
 //! Publishes an Event when the check of the disks stops a member or a site.
 
-use holdfast_crds::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::reports::conditions::{ConditionType, PoolsReason};
 
 use super::read::{Live, target};
 use super::{Error, Shared};

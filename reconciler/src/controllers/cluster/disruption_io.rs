@@ -1,15 +1,16 @@
 //! Reads the inputs of `DisruptionAllowed` and writes the result.
 
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::status::{NodeLocalService, Phase, Time};
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
 use super::Error;
-use crate::disruption::majority;
-use crate::disruption::{self, Condition, DisruptionDecision};
 use crate::observe::Observation;
+use crate::operations::disruption::majority;
+use crate::operations::disruption::{self, Condition, DisruptionDecision};
+use crate::operations::proof;
+use crate::site;
 use crate::status::Parts;
-use crate::{proof, site};
 
 /// Decides whether one more node may go down. `None` for a cluster without its own storage.
 pub(super) fn decide(

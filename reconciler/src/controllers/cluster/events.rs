@@ -1,7 +1,7 @@
 //! The Event that announces a new reason of an operation's condition.
 
-use holdfast_crds::conditions::{Condition, ConditionType, cut};
-use holdfast_crds::explain::{Urgency, explain};
+use holdfast_crds::reports::conditions::{Condition, ConditionType, cut};
+use holdfast_crds::reports::explain::{Urgency, explain};
 use kube::ResourceExt as _;
 
 use super::read::{Live, target};

@@ -1,28 +1,30 @@
 //! The I/O of a change of the replication factor: gathers its inputs, writes its status and performs its actions.
 
-use holdfast_crds::conditions::{ConditionType, FactorReason};
-use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::factor::{FactorChange, FactorPhase};
-use holdfast_crds::requests::Disruptive;
-use holdfast_crds::status::{Phase, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::{FactorChange, FactorPhase};
+use holdfast_crds::operations::requests::Disruptive;
+use holdfast_crds::reports::conditions::{ConditionType, FactorReason};
+use holdfast_crds::reports::explain::{Urgency, explain};
+use holdfast_crds::reports::status::{Phase, Time};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 use super::memory::Memory;
 use super::read::{self, Live, target};
 use super::{Error, Shared, ledger_io};
 use crate::act::{Action, Event, Outcome};
-use crate::factor::facts::{self, Facts, Proof};
-use crate::factor::{self, Decision};
+use crate::backend;
 use crate::garage::Client;
 use crate::garage::ledger::Entry;
 use crate::node_names::Places;
 use crate::observe::{GarageView, NotObserved, Observation};
+use crate::operations::factor::facts::{self, Facts, Proof};
+use crate::operations::factor::{self, Decision};
+use crate::operations::{conflicts, maintenance, proof};
 use crate::site::members::disk_check::FoundBlocks;
 use crate::site::updates::factor_change::Mode;
 use crate::site::{self, SitePlan};
+use crate::site_objects::load;
 use crate::status::Parts;
-use crate::{backend, conflicts, load, maintenance, proof};
 
 /// What only this planner is shown.
 #[derive(Default)]

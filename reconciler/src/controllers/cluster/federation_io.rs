@@ -1,18 +1,18 @@
 //! The I/O of a federated site: reads the reports of all sites before the decisions, and publishes its own after them.
 
-use holdfast_crds::conditions::{ConditionType, DisruptionReason, FederationReason};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason, FederationReason};
+use holdfast_crds::reports::status::Time;
 
 use super::memory::Memory;
 use super::read::Live;
 use super::{Error, Shared, events, remote_io};
-use crate::disruption::DisruptionDecision;
-use crate::federation::{Decision, Sources, Survey, Write};
 use crate::garage::Client;
 use crate::garage::ledger::Stored;
-use crate::load;
 use crate::node_names::Places;
 use crate::observe::{Observation, evaluate};
+use crate::operations::disruption::DisruptionDecision;
+use crate::operations::federation::{Decision, Sources, Survey, Write};
+use crate::site_objects::load;
 use crate::status::Parts;
 
 /// The conditions of garage-operator whose subjects `FederationReady` has taken over.
@@ -72,7 +72,7 @@ async fn read_ledger(
     });
     let local = endpoints.iter().map(|endpoint| shared.context.http.client(endpoint));
     // A site that is cut off must see that, so it asks another site only while one of its members is serviced or none answers.
-    let is_serviced = crate::maintenance::subject(&view.cluster).is_some();
+    let is_serviced = crate::operations::maintenance::subject(&view.cluster).is_some();
     let remote =
         memory.remote.clients(shared, view).into_iter().filter(|_| is_serviced || endpoints.is_empty());
     let clients: Vec<Client> = local.chain(remote).take(TRIES).collect();

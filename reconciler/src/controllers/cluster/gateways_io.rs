@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{Condition, ConditionType, OF_THE_FULL_OPERATOR, ReadyReason};
-use holdfast_crds::gateways::{State, tier_name};
 use holdfast_crds::names::GATEWAYS_FINALIZER;
-use holdfast_crds::operation::Stored;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::gateways::{State, tier_name};
+use holdfast_crds::operations::operation::Stored;
+use holdfast_crds::reports::conditions::{Condition, ConditionType, OF_THE_FULL_OPERATOR, ReadyReason};
+use holdfast_crds::reports::status::Time;
 use kube::ResourceExt as _;
 
 use super::gateways_read::{self, Seen};
@@ -16,17 +16,18 @@ use super::read::{Live, target};
 use super::status_write::write;
 use super::{Error, Shared, events, remote_io, rollout_io};
 use crate::act::{Action, Clients, Endpoints, Event, Kind, Outcome, Refusal};
-use crate::federation::Survey;
+use crate::controller_runtime::requeue::ACTIVE;
 use crate::garage::{Endpoint, Http};
-use crate::gateways::{self, Decision};
 use crate::node_names::Places;
 use crate::observe::Observation;
 use crate::observe::kubernetes::is_of_gateway;
-use crate::requeue::ACTIVE;
+use crate::operations::conflicts;
+use crate::operations::federation::Survey;
+use crate::operations::gateways::{self, Decision};
 use crate::site::report::status::ClusterPart;
 use crate::site::{self, SitePlan};
+use crate::site_objects::load;
 use crate::status::Parts;
-use crate::{conflicts, load};
 
 /// The longest time between two observations of gateways. It adds to the time for which a revoked key may work.
 const CALM: Duration = Duration::from_secs(15);

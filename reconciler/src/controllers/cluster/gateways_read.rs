@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use holdfast_crds::conditions::GatewayReason as Reason;
 use holdfast_crds::ids::{NodeId, is_dns_subdomain};
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::spec::ConnectTo;
-use holdfast_crds::status::Time;
-use holdfast_crds::support::gateway_faults;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::GatewayReason as Reason;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec::ConnectTo;
+use holdfast_crds::resources::support::gateway_faults;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
 
@@ -19,13 +19,14 @@ use super::{Shared, remote_io};
 use crate::backend::{self, gateway::site_for_gateways};
 use crate::controllers::admin::{admin_clients, endpoint_client};
 use crate::garage::{self, Client, Endpoint, Http, NodeState, Nodes, Role};
-use crate::gateways::{self, Answers, Finding, OwnView, Runs, Storage};
 use crate::observe::{self, Core, KubernetesView, Observation, PeerView};
+use crate::operations::gateways::{self, Answers, Finding, OwnView, Runs, Storage};
+use crate::site;
 use crate::site::desired::model::{SecretKey, Site};
 use crate::site::desired::spec;
 use crate::site::resources::{rpc, secrets};
 use crate::site::updates::{adoption, running_config};
-use crate::{load, site};
+use crate::site_objects::load;
 
 /// The most members of `connectTo.clusterRef` that are tried in one reconcile.
 const TRIES: usize = 3;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_crds::health::MemberHealth;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::health::MemberHealth;
+use holdfast_crds::reports::status::Time;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;

@@ -6,9 +6,9 @@ use super::memory::Memory;
 use super::{Error, Shared};
 use crate::garage::Client;
 use crate::garage::ledger::Entry;
-use crate::load;
 use crate::observe::Observation;
 use crate::site::{self, recovery};
+use crate::site_objects::load;
 
 /// How long the ledger is used before it is read again. Only an administrator or a restored database removes entries.
 const REUSE: SignedDuration = SignedDuration::from_hours(1);

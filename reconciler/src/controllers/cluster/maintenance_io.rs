@@ -1,17 +1,17 @@
 //! The I/O of a hold or a replacement: writes the status, publishes the Events and performs the actions of a
 //! [`ServiceStep`].
 
-use holdfast_crds::conditions::Condition;
-use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::requests::Disruptive;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::operations::requests::Disruptive;
+use holdfast_crds::reports::conditions::Condition;
+use holdfast_crds::reports::explain::{Urgency, explain};
+use holdfast_crds::reports::status::NodeLocalService;
 use kube::ResourceExt as _;
 
 use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Action, Answer, Clients, Endpoints, Event, Outcome, Refusal};
-use crate::maintenance::{self, ServiceStep};
 use crate::node_names::Places;
+use crate::operations::maintenance::{self, ServiceStep};
 use crate::status::Parts;
 
 /// The maximum number of attempts to protect a request in one reconcile.

@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::Client;
 use kube::runtime::reflector::{ObjectRef, Store};
 use tokio::task::JoinSet;
 
 use super::{Error, Metrics, Settings, Shared, reconcile_one};
-use crate::caches::{self, ClusterMeta, Wakes};
+use crate::controller_runtime::lease::Leadership;
 use crate::controllers::Context;
-use crate::lease::Leadership;
+use crate::site_objects::caches::{self, ClusterMeta, Wakes};
 
 /// A reconciler that its caller drives.
 pub struct Passes {

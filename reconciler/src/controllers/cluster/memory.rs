@@ -1,6 +1,6 @@
 //! What the process remembers of a cluster between reconciliations, and the two guards that depend on it.
 
-use holdfast_crds::conditions::{
+use holdfast_crds::reports::conditions::{
     AnotherControllerReason, Condition, ConditionType, DisruptionReason, FullyReplicatedReason,
     StatusPrunedReason,
 };
@@ -8,11 +8,12 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::rollout_io;
-use crate::clock::Clock;
+use crate::controller_runtime::clock::Clock;
 use crate::observe::KubernetesView;
+use crate::operations::proof;
+use crate::site;
 use crate::site::SitePlan;
 use crate::status::{self, Parts};
-use crate::{proof, site};
 
 /// The seconds for which the operator takes no action after another writer changed its fields (`AnotherController`).
 pub(super) const CONTESTED: i64 = 600;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::runtime::reflector::ObjectRef;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -104,7 +104,7 @@ impl Metrics {
         &self,
         namespace: &str,
         cluster: &str,
-        open: Vec<holdfast_crds::operation::Activity>,
+        open: Vec<holdfast_crds::operations::operation::Activity>,
     ) {
         self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| site_metrics.operations = open);
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::Client;
 use kube::runtime::controller::{Action as Requeue, Config, ReconcileReason, ReconcileRequest, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
@@ -19,10 +19,12 @@ use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
 use super::{Context, NotLeading};
-use crate::caches::{self, ClusterMeta, Wake, Wakes};
-use crate::lease::Leadership;
+use crate::controller_runtime::lease::Leadership;
+use crate::controller_runtime::spans;
 use crate::observe::kubernetes::Stores;
-use crate::{proof, site, spans};
+use crate::operations::proof;
+use crate::site;
+use crate::site_objects::caches::{self, ClusterMeta, Wake, Wakes};
 
 mod admission_io;
 mod content_io;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::{Condition, ConditionType, MonitoringReason};
+use holdfast_crds::reports::conditions::{Condition, ConditionType, MonitoringReason};
 use kube::api::{Api, DynamicObject};
 
 use super::read::Live;

@@ -2,20 +2,22 @@
 
 use std::sync::Arc;
 
-use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::ids::LayoutVersion;
-use holdfast_crds::status::{ServicePhase, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::FactorPhase;
+use holdfast_crds::reports::status::{ServicePhase, Time};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 
 use super::memory::Memory;
 use super::{Shared, admission_io, remote_io};
-use crate::maintenance::{self, LiveObjects};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_with_gateways,
     worker_variables,
 };
-use crate::{disruption, load, proof, proof_input, site};
+use crate::operations::maintenance::{self, LiveObjects};
+use crate::operations::{disruption, proof, proof_input};
+use crate::site;
+use crate::site_objects::load;
 
 /// Reads all inputs, including the identity of each new process.
 pub(super) async fn observe(
@@ -67,7 +69,8 @@ async fn ask_members(
     let site = proof_input::for_proof(view, memory);
     let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
     let proving = proof::needs_peer_views(&site, previous);
-    let serving = maintenance::subject(&view.cluster).is_some() || crate::removal::is_active(view);
+    let serving =
+        maintenance::subject(&view.cluster).is_some() || crate::operations::removal::is_active(view);
     // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
     // node.
     let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());

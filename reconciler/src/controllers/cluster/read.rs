@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_crds::requests::{Disruptive, RequestKind};
-use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec};
+use holdfast_crds::operations::requests::{Disruptive, RequestKind};
+use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec};
 use http::StatusCode;
 use http::header::DATE;
 use jiff::Timestamp;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason};
-use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{Condition, ConditionType, DisruptionReason};
+use holdfast_crds::reports::status::{NodeLocalService, Phase, Redundancy, Time};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
@@ -20,19 +20,19 @@ use super::{
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
-use crate::federation;
-use crate::finalizers::waits_for;
-use crate::last_check::may_launch;
+use crate::controller_runtime::finalizers::waits_for;
+use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
 use crate::node_names::Places;
 use crate::observe::{KubernetesView, Observation};
-use crate::requeue::{ACTIVE, AFTER_ACTION};
-use crate::site::resources::eviction;
-use crate::status::Parts;
-use crate::{
-    conflicts, disruption, factor, load, maintenance, proof, proof_input, rollout, rpc_secret, site,
-    site_plan,
+use crate::operations::last_check::may_launch;
+use crate::operations::{
+    conflicts, disruption, factor, federation, maintenance, proof, proof_input, rollout, rpc_secret,
 };
-use holdfast_crds::rollout::RenewalPhase;
+use crate::site::resources::eviction;
+use crate::site_objects::load;
+use crate::status::Parts;
+use crate::{site, site_plan};
+use holdfast_crds::operations::rollout::RenewalPhase;
 
 /// When the next reconcile is due.
 pub(super) enum Next {
@@ -189,7 +189,7 @@ struct Decided {
     is_evaluated: bool,
     disruption: Option<disruption::DisruptionDecision>,
     rollout: Option<rollout::RolloutDecision>,
-    removal: crate::removal::Outcome,
+    removal: crate::operations::removal::Outcome,
     factor: factor::Decision,
     rpc_secret: rpc_secret::Decision,
     disk: replace_disk_io::Decided,
@@ -264,8 +264,9 @@ async fn decide(
     let next_maintenance =
         if is_evaluated { maintenance.service.clone() } else { live.cluster.service().cloned() };
     let next_maintenance = next_maintenance.as_ref();
-    let context = crate::removal::Context { maintenance: next_maintenance, timings: &settings.timings };
-    let removal = crate::removal::plan(&maintained, &context, Time::new(now));
+    let context =
+        crate::operations::removal::Context { maintenance: next_maintenance, timings: &settings.timings };
+    let removal = crate::operations::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
     let mut disruption =

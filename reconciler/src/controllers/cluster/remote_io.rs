@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use holdfast_crds::ids::LayoutVersion;
-use holdfast_crds::spec::{RemoteCluster, SecretKeyRef};
+use holdfast_crds::resources::spec::{RemoteCluster, SecretKeyRef};
 use k8s_openapi::api::core::v1::Secret as KubernetesSecret;
 use kube::{Api, ResourceExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Shared;
-use crate::federation::probe::{self, Probe, Remote};
-use crate::federation::{self, Attempts, Dial};
 use crate::garage::{AdminUrl, Client, Dialed, Endpoint, Http, Secret};
-use crate::load;
 use crate::observe::{Ask, GarageView, KubernetesView, Limits, observe_garage};
+use crate::operations::federation::probe::{self, Probe, Remote};
+use crate::operations::federation::{self, Attempts, Dial};
+use crate::site_objects::load;
 
 /// The time between two probes while the federation is ready.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);

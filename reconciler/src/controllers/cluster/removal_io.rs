@@ -1,12 +1,12 @@
 //! The I/O of a removal: writes its status, publishes its Events and performs its actions.
 
-use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::reports::conditions::ConditionType;
 
 use super::read::Live;
 use super::{Error, Shared, events};
 use crate::act::{Clients, Endpoints};
 use crate::node_names::Places;
-use crate::removal::Outcome;
+use crate::operations::removal::Outcome;
 use crate::status::Parts;
 
 /// Puts the outcome into the one status write of this reconciliation.

@@ -5,24 +5,26 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
-use holdfast_crds::conditions::{Condition, ConditionType, RebuildReason, ReplaceDiskReason as Reason};
-use holdfast_crds::replace_disk::{KeptRecord, Record, Step};
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::replace_disk::{KeptRecord, Record, Step};
+use holdfast_crds::reports::conditions::{
+    Condition, ConditionType, RebuildReason, ReplaceDiskReason as Reason,
+};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::read::{self, Live};
 use super::{Error, Shared, events};
 use crate::act::{DEADLINE, FIELD_MANAGER};
-use crate::client::backend::node_of;
-use crate::client::machines::Machines;
-use crate::client::{self, Api, Site};
-use crate::maintenance::hold::HOW_TO_RELEASE;
+use crate::controller_runtime::requeue::ACTIVE;
 use crate::node_names::Places;
 use crate::observe::KubernetesView;
-use crate::replace_disk::{self, Action, Work, trial};
-use crate::requeue::ACTIVE;
+use crate::operations::maintenance::hold::HOW_TO_RELEASE;
+use crate::operations::replace_disk::{self, Action, Work, trial};
+use crate::site_requests::backend::node_of;
+use crate::site_requests::machines::Machines;
+use crate::site_requests::{self, Api, Site};
 use crate::status::Parts;
 
 /// The time for all reads of one decision.
@@ -94,11 +96,11 @@ pub(super) async fn decide(
             Some(Work::Keep(added)) => kept = Some(Box::pin(kept_volumes(&api, &site, added)).await?),
             Some(Work::Write(_)) | None => {}
         }
-        Ok::<_, client::Error>((decision, kept))
+        Ok::<_, site_requests::Error>((decision, kept))
     };
     let (decision, kept) = match tokio::time::timeout(READS, Box::pin(decision)).await {
         Ok(Ok(decision)) => decision,
-        Ok(Err(error)) if error.kind != client::ErrorKind::Unavailable => {
+        Ok(Err(error)) if error.kind != site_requests::ErrorKind::Unavailable => {
             parts.set(ConditionType::DiskReplaced, Condition::no(Reason::Blocked, error.what));
             return Ok(again());
         }
@@ -131,7 +133,7 @@ async fn forbidden(
     api: &Api,
     site: &Site,
     actions: &mut Vec<Action>,
-) -> Result<Option<String>, client::Error> {
+) -> Result<Option<String>, site_requests::Error> {
     let mut answers = BTreeMap::new();
     for (permission, _) in actions.iter().filter_map(Action::grant) {
         if let Entry::Vacant(answer) = answers.entry(permission) {
@@ -164,7 +166,7 @@ async fn kept_volumes(
     api: &Api,
     site: &Site,
     added: &[(String, KeptRecord)],
-) -> Result<BTreeMap<String, KeptRecord>, client::Error> {
+) -> Result<BTreeMap<String, KeptRecord>, site_requests::Error> {
     let mut all = site.cluster.status.as_ref().map(|status| status.kept_volumes.clone()).unwrap_or_default();
     if !all.is_empty() {
         let existing = api.volumes().await?;
@@ -253,16 +255,17 @@ pub(super) async fn act(
 async fn perform(
     shared: &Shared,
     change: &str,
-    call: impl Future<Output = Result<(), client::Error>>,
+    call: impl Future<Output = Result<(), site_requests::Error>>,
     memory: &mut Memory,
 ) -> Result<bool, Error> {
     shared.context.may_write()?;
     let result = tokio::time::timeout(DEADLINE, Box::pin(call)).await;
-    let result = result.unwrap_or_else(|_| Err(client::Error::unavailable("the API server did not answer")));
+    let result =
+        result.unwrap_or_else(|_| Err(site_requests::Error::unavailable("the API server did not answer")));
     tracing::info!(change, error = result.as_ref().err().map(|it| it.what.as_str()), "disk replacement");
     let word = match &result {
         Ok(()) => "executed",
-        Err(error) if error.kind == client::ErrorKind::Unavailable => "unknown",
+        Err(error) if error.kind == site_requests::ErrorKind::Unavailable => "unknown",
         Err(_) => "refused",
     };
     shared.context.actions.count(if change == WRITE { "patch" } else { change }, word);
@@ -274,8 +277,8 @@ async fn perform(
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use holdfast_crds::conditions::OutOfServiceReason;
     use holdfast_crds::names::annotation::cluster::REPLACE_DISK;
+    use holdfast_crds::reports::conditions::OutOfServiceReason;
     use serde_json::json;
 
     use super::*;

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::operation::{Kind as Operation, Start, Stored};
-use holdfast_crds::requests::Disruptive;
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
-use holdfast_crds::status::{NodeLocalService, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Kind as Operation, Start, Stored};
+use holdfast_crds::operations::requests::Disruptive;
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::reports::conditions::{
+    Condition, ConditionType, DisruptionReason, OldTokenReason, RolloutReason,
+};
+use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt as _};
@@ -19,13 +21,17 @@ use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Event, Outcome};
 use crate::backend::objects::has_existing_claims;
-use crate::federation::Survey;
 use crate::garage::Client;
 use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
-use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, RolloutDecision};
+use crate::operations::federation::Survey;
+use crate::operations::rollout::{
+    self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, RolloutDecision,
+};
+use crate::operations::{conflicts, disruption, proof};
+use crate::site;
+use crate::site_objects::load;
 use crate::status::Parts;
-use crate::{conflicts, disruption, load, proof, site};
 
 /// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
 #[derive(Debug, Clone, Default)]

@@ -1,10 +1,10 @@
 //! The I/O of a change of the RPC secret: reads the keys, writes its status and performs its actions.
 
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::requests::Disruptive;
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::requests::Disruptive;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, ResourceExt as _};
 
@@ -12,7 +12,7 @@ use super::memory::Memory;
 use super::read::{self, Live};
 use super::{Error, Shared, events};
 use crate::node_names::Places;
-use crate::rpc_secret::{self, Decision, Facts, Keys};
+use crate::operations::rpc_secret::{self, Decision, Facts, Keys};
 use crate::site::{self, SitePlan};
 use crate::status::Parts;
 

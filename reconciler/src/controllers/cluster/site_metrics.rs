@@ -4,20 +4,20 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_crds::conditions::ConditionStatus;
-use holdfast_crds::gateways::{Gateways, State};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::operation::{Activity, Kind};
-use holdfast_crds::rollout::MemberRollout;
-use holdfast_crds::snapshots::{SnapshotState, Snapshots};
-use holdfast_crds::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
+use holdfast_crds::operations::gateways::{Gateways, State};
+use holdfast_crds::operations::operation::{Activity, Kind};
+use holdfast_crds::operations::rollout::MemberRollout;
+use holdfast_crds::reports::conditions::ConditionStatus;
+use holdfast_crds::reports::snapshots::{SnapshotState, Snapshots};
+use holdfast_crds::reports::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
+use holdfast_crds::resources::node::GarageNode;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 
 use crate::observe::{GarageView, evaluate};
 use crate::status::Parts;
-use holdfast_crds::federation::Federation;
+use holdfast_crds::operations::federation::Federation;
 
 /// Which site.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
@@ -413,7 +413,7 @@ fn sum(counts: impl Iterator<Item = Option<i64>>) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use holdfast_crds::conditions::{Condition, ConditionType, FullyReplicatedReason};
+    use holdfast_crds::reports::conditions::{Condition, ConditionType, FullyReplicatedReason};
     use prometheus_client::encoding::text::encode;
     use prometheus_client::registry::Registry;
     use serde_json::json;

@@ -1,10 +1,10 @@
 //! Writes the status of a cluster, and handles conflicts and pruned fields.
 
-use holdfast_crds::conditions::{
+use holdfast_crds::reports::conditions::{
     Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
     GatewayReason, OutOfServiceReason,
 };
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::Value;

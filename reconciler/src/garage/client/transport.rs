@@ -12,9 +12,9 @@ use rustls::RootCertStore;
 use tokio::sync::mpsc;
 
 use super::Client;
+use crate::controller_runtime::spans;
 use crate::garage::tls::{self, CaError, Https};
 use crate::garage::{AdminUrl, Endpoint, Error, StatusKind, wire};
-use crate::spans;
 
 /// The largest buffered response, in bytes. `ListWorkers?node=*` has about 20 KB per node, and a metrics page 100 KB per peer;
 /// 32 MiB covers both at 256 nodes.

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::count;
+use holdfast_crds::text::units::count;
 
 use super::{Block, Extent, Object, Report, State};
 

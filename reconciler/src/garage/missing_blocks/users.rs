@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::count;
+use holdfast_crds::text::units::count;
 use serde::Deserialize;
 
 use super::{Block, Call, Object, State, ask};

@@ -1,16 +1,16 @@
 //! The end of a proof of content, and the `ContentVerified` condition (W7).
 
-use holdfast_crds::conditions::ContentReason as Reason;
-use holdfast_crds::content::ContentProof;
-use holdfast_crds::health::SCRUB_OVERDUE_DAYS;
-use holdfast_crds::status::{Phase, Verification};
-use holdfast_crds::units::count;
+use holdfast_crds::operations::content::ContentProof;
+use holdfast_crds::reports::conditions::ContentReason as Reason;
+use holdfast_crds::reports::health::SCRUB_OVERDUE_DAYS;
+use holdfast_crds::reports::status::{Phase, Verification};
+use holdfast_crds::text::units::count;
 
 use super::{Input, Step};
-use crate::proof;
+use crate::operations::proof;
 
 /// The `ContentVerified` condition.
-pub type Condition = holdfast_crds::conditions::Condition<Reason>;
+pub type Condition = holdfast_crds::reports::conditions::Condition<Reason>;
 
 /// The state of the proof of redundancy in the same reconciliation.
 #[derive(Debug, Clone, Copy, Default)]

@@ -10,16 +10,16 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::content::{ContentProof, NodeContent};
-use holdfast_crds::databases::DatabaseRecord;
-use holdfast_crds::health::MemberHealth;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Time, Trigger};
+use holdfast_crds::operations::content::{ContentProof, NodeContent};
+use holdfast_crds::reports::databases::DatabaseRecord;
+use holdfast_crds::reports::health::MemberHealth;
+use holdfast_crds::reports::status::{Time, Trigger};
 
 pub use self::condition::{Condition, Redundant, conclude};
 use crate::act::Action;
 use crate::garage::ScrubCommand;
-use crate::proof::{Due, Facts, Timings};
+use crate::operations::proof::{Due, Facts, Timings};
 
 /// What the proof of content decides from.
 #[derive(Debug, Clone, Copy)]

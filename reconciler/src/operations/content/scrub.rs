@@ -1,15 +1,15 @@
 //! Starts one scrub at a time, and decides when it has read every block (W4 to W6).
 
-use holdfast_crds::content::{ContentProof, Scrub};
-use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::content::{ContentProof, Scrub};
+use holdfast_crds::reports::databases::DatabaseRecord;
+use holdfast_crds::reports::status::Time;
 
 use super::Input;
 use crate::act::Action;
 use crate::garage::{Activity, ScrubCommand, ScrubWorker};
-use crate::health::{process, workers};
-use crate::proof::{Facts, Timings};
+use crate::operations::health::{process, workers};
+use crate::operations::proof::{Facts, Timings};
 
 /// How often the scrub of one node is started.
 const MAX_LAUNCHES: i32 = 3;

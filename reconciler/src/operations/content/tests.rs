@@ -1,13 +1,13 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use holdfast_crds::conditions::{ContentReason as Reason, FullyReplicatedReason};
-use holdfast_crds::databases::{LossSign, SuspectedLoss};
-use holdfast_crds::status::{Phase, Verification};
+use holdfast_crds::reports::conditions::{ContentReason as Reason, FullyReplicatedReason};
+use holdfast_crds::reports::databases::{LossSign, SuspectedLoss};
+use holdfast_crds::reports::status::{Phase, Verification};
 
 use super::*;
-use crate::health::tests::{GONE, READ_ERROR, Scene};
 use crate::observe::WorkerState;
-use crate::proof::{self, Busy, Settings};
+use crate::operations::health::tests::{GONE, READ_ERROR, Scene};
+use crate::operations::proof::{self, Busy, Settings};
 use crate::testing::sim::garage::identity;
 
 /// A requested proof of content. Its record is stored as JSON between two steps.

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_crds::disruption::{Disruption, DisruptionPhase as Phase, run_hash};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::disruption::{Disruption, DisruptionPhase as Phase, run_hash};
+use holdfast_crds::reports::status::Time;
 
 use super::Input;
 use super::faults::{self, Fault};
 use crate::observe::evaluate::Room;
-use crate::proof::{Facts, NodeFacts, Timings};
+use crate::operations::proof::{Facts, NodeFacts, Timings};
 
 /// The polling interval near the end of a wait. Only an observation can end it.
 const SOON: Duration = Duration::from_secs(5);

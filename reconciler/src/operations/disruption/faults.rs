@@ -4,10 +4,10 @@
 use std::fmt;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::units::decimal_size;
+use holdfast_crds::text::units::decimal_size;
 
 use crate::observe::evaluate::{self, DatabaseFault, Disk, Room};
-use crate::proof::Facts;
+use crate::operations::proof::Facts;
 
 /// What is wrong with a storage node. Its text follows the node's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::gateways::State;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::rollout::RenewedMember;
-use holdfast_crds::spec::ConsistencyMode;
+use holdfast_crds::operations::gateways::State;
+use holdfast_crds::operations::rollout::RenewedMember;
+use holdfast_crds::resources::spec::ConsistencyMode;
 
 use super::{Condition, Machine, Reason};
 use crate::observe::{Core, Layout, Observation, Role, evaluate};

@@ -14,12 +14,12 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_crds::conditions::{self, DisruptionReason as Reason};
-use holdfast_crds::disruption::{Disruption, DisruptionPhase as Phase};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::spec::ReplicationSpec;
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{self, DisruptionReason as Reason};
+use holdfast_crds::reports::disruption::{Disruption, DisruptionPhase as Phase};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::resources::spec::ReplicationSpec;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
@@ -29,7 +29,7 @@ pub use crate::compat::items::disruption::Step;
 pub use crate::compat::items::is_judged;
 use crate::observe::kubernetes::ready_condition;
 use crate::observe::{KubernetesView, evaluate};
-use crate::proof::{Facts, Timings};
+use crate::operations::proof::{Facts, Timings};
 use crate::site;
 use crate::site::members::identity;
 

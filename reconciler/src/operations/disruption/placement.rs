@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::DisruptionReason as Reason;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::conditions::DisruptionReason as Reason;
 
 use super::{Condition, Machine};
 use crate::observe::{Layout, ZoneRedundancy};

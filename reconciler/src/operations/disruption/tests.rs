@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::DisruptionReason as Reason;
-use holdfast_crds::disruption::{Disruption, DisruptionPhase};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{NodeLocalService, Phase};
+use holdfast_crds::reports::conditions::DisruptionReason as Reason;
+use holdfast_crds::reports::disruption::{Disruption, DisruptionPhase};
+use holdfast_crds::reports::status::{NodeLocalService, Phase};
 use serde_json::json;
 
 use super::{DisruptionDecision, Input, Machine, step};
-use crate::proof::{Facts, Settings, SiteRole, Timings};
+use crate::operations::proof::{Facts, Settings, SiteRole, Timings};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::rng::Rng;
 use crate::testing::sim::world::time;

@@ -1,7 +1,7 @@
 //! `ReplicationFactorRaised`.
 
-use holdfast_crds::conditions::{self, FactorReason as Reason};
-use holdfast_crds::factor::{FactorChange, FactorPhase as Phase};
+use holdfast_crds::operations::factor::{FactorChange, FactorPhase as Phase};
+use holdfast_crds::reports::conditions::{self, FactorReason as Reason};
 
 use super::facts::Facts;
 
@@ -28,7 +28,9 @@ pub(super) fn of(change: &FactorChange, waits_for: &str, facts: &Facts<'_>) -> C
     let FactorChange { from, to, phase, .. } = change;
     // N158: admission cannot warn of the members that the request itself creates.
     let nodes = facts.members.iter().flatten().filter_map(|member| member.node.as_deref());
-    let note = holdfast_crds::placement::shared_node(nodes).map(|why| format!("; {why}")).unwrap_or_default();
+    let note = holdfast_crds::storage::placement::shared_node(nodes)
+        .map(|why| format!("; {why}"))
+        .unwrap_or_default();
     let (reason, state) = match phase {
         Phase::Completed => return Condition::yes(Reason::Completed, completed(change) + &note),
         Phase::RolledBack => {

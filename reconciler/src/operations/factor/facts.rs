@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::start::Report;
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::start::Report;
 
 use crate::observe::{Core, GarageView, Observation, Role, evaluate};
-use crate::proof::Timings;
-use crate::rollout::{Copied, Pending};
+use crate::operations::proof::Timings;
+use crate::operations::rollout::{Copied, Pending};
 use crate::site::members::disk_check;
 use crate::site::members::member::{self, Process, Roster};
 use crate::site::pods;

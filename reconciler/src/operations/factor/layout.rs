@@ -1,7 +1,7 @@
 //! The phases between the old layout and the new one: the restart, the call that applies it, and the ways back.
 
-use holdfast_crds::factor::{FactorMember, FactorPhase as Phase};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::operations::factor::{FactorMember, FactorPhase as Phase};
 
 use super::facts::Member;
 use super::{Advanced, Run, condition, members, preconditions, rows, sync};

@@ -1,11 +1,11 @@
 //! What a change of the replication factor does to all members: snapshots, restarts and connections.
 
-use holdfast_crds::factor::FactorMember;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::operations::factor::FactorMember;
 
 use super::facts::{Facts, Member};
 use crate::act::{Action, Peer};
-use crate::rollout::{Attempt, next_snapshot, snapshot_completed_at};
+use crate::operations::rollout::{Attempt, next_snapshot, snapshot_completed_at};
 
 /// A snapshot of this age, in seconds, is taken again.
 const SNAPSHOT_VALID: i64 = 12 * 3600;

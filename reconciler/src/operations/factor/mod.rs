@@ -13,12 +13,12 @@ mod sync;
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::conditions::{FactorReason as Reason, FullyReplicatedReason};
-use holdfast_crds::factor::{
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::operations::factor::{
     FactorChange, FactorEvidence, FactorMember, FactorPhase as Phase, FactorRequest, fit,
 };
-use holdfast_crds::ids::NodeId;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{FactorReason as Reason, FullyReplicatedReason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 pub(crate) use self::condition::Condition;
 use self::facts::{Facts, Member};
@@ -130,7 +130,7 @@ fn begin(facts: &Facts<'_>, request: FactorRequest) -> Result<FactorChange, Stri
         );
     }
     // F7: no change can have begun on a federated site, and resuming one would give it a layout of its own.
-    if let Some(fact) = holdfast_crds::removal::federation(cluster) {
+    if let Some(fact) = holdfast_crds::operations::removal::federation(cluster) {
         return Err(format!(
             "{fact}, so the site is federated; remove the annotation, also from the manifest in Git"
         ));

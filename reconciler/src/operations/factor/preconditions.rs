@@ -1,13 +1,13 @@
 //! X2: what must hold before any member is stopped. It is checked in every reconcile until then.
 
-use holdfast_crds::factor::{FactorMember, FactorRequest, fit};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::placement::Locations;
-use holdfast_crds::removal::fit::{Disk, Holder};
+use holdfast_crds::operations::factor::{FactorMember, FactorRequest, fit};
+use holdfast_crds::operations::removal::fit::{Disk, Holder};
+use holdfast_crds::storage::placement::Locations;
 
 use super::facts::{Facts, Member};
-use crate::conflicts;
 use crate::observe::{Core, Role, evaluate};
+use crate::operations::conflicts;
 use crate::site::updates::upgrade;
 
 /// Why the change does not begin.

@@ -3,9 +3,9 @@
 //! A member that starts with an empty or older database syncs it to the others without any error. Under the new factor, all of them would
 //! then look like intact copies of each other.
 
-use holdfast_crds::factor::{FactorChange, FactorMember, Rows};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
+use holdfast_crds::operations::factor::{FactorChange, FactorMember, Rows};
 
 use super::facts::{Facts, Member};
 use crate::observe::evaluate;

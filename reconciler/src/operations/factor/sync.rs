@@ -3,14 +3,14 @@
 //! The new layout starts a sync of every table on every member, and no client writes meanwhile. A sync that misses a member ends
 //! without an error, so it counts only if no process has restarted and no call between members has failed since before it began.
 
-use holdfast_crds::factor::SyncRound;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::h16;
+use holdfast_crds::operations::factor::SyncRound;
 
 use super::facts::{Facts, Member};
 use crate::act::{Action, RepairKind};
 use crate::observe::{Worker, WorkerState, evaluate};
-use crate::proof::Workers;
+use crate::operations::proof::Workers;
 
 /// Every node stores these tables and syncs them every ten seconds, so their workers are never idle for long.
 const OF_EVERY_NODE: [&str; 4] = ["bucket_v2", "bucket_alias", "key", "admin_token"];

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use holdfast_crds::conditions::FederationReason as Reason;
-use holdfast_crds::federation::SiteReport;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::tag;
-use holdfast_crds::spec::SiteRole;
+use holdfast_crds::operations::federation::SiteReport;
+use holdfast_crds::reports::conditions::FederationReason as Reason;
+use holdfast_crds::resources::spec::SiteRole;
 
 use super::external;
 use super::probe::{Probe, Remote};

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::{Condition, FederationReason as Reason, NodeReadyReason};
-use holdfast_crds::federation::SiteReport;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::previous::NODE_FINALIZER;
 use holdfast_crds::names::{h16, label, tag};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::spec::SiteRole;
-use holdfast_crds::status::Time;
-use holdfast_crds::units::Quantity;
+use holdfast_crds::operations::federation::SiteReport;
+use holdfast_crds::reports::conditions::{Condition, FederationReason as Reason, NodeReadyReason};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::spec::SiteRole;
+use holdfast_crds::text::units::Quantity;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 

@@ -1,16 +1,16 @@
 //! F16 and F18: every change of a federation's layout passes here. Pure.
 
-use holdfast_crds::conditions::IdentityReplacedReason;
-use holdfast_crds::federation::{SiteReport, Swap};
-use holdfast_crds::spec::SiteRole;
-use holdfast_crds::status::{ServicePhase, Time};
+use holdfast_crds::operations::federation::{SiteReport, Swap};
+use holdfast_crds::reports::conditions::IdentityReplacedReason;
+use holdfast_crds::reports::status::{ServicePhase, Time};
+use holdfast_crds::resources::spec::SiteRole;
 
 use super::probe::Probe;
 use super::survey::Survey;
 use crate::act::Action;
-use crate::maintenance::ServiceStep;
-use crate::maintenance::refill::{NewProcess, swap};
 use crate::observe::{Observation, Role, evaluate};
+use crate::operations::maintenance::ServiceStep;
+use crate::operations::maintenance::refill::{NewProcess, swap};
 
 const fn is_about_layout(action: &Action) -> bool {
     action.changes_roles() || matches!(action, Action::SkipDeadNodes { .. })

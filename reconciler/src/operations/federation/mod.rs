@@ -18,14 +18,14 @@ pub(crate) mod turn;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::conditions::{
-    Condition, DisruptionReason, FederationReason, FederationVerifiedReason, OutOfServiceReason, cut,
-};
-use holdfast_crds::federation::{ALWAYS, Federation, RequestedTurn, SiteReport, Turn, TurnPhase};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::REQUEST_TURN;
-use holdfast_crds::replace_disk::{Record, Step};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::federation::{ALWAYS, Federation, RequestedTurn, SiteReport, Turn, TurnPhase};
+use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_crds::reports::conditions::{
+    Condition, DisruptionReason, FederationReason, FederationVerifiedReason, OutOfServiceReason, cut,
+};
+use holdfast_crds::reports::status::Time;
 
 pub(crate) use self::connect::{Attempts, Dial};
 pub(crate) use self::external::{are_dormant, join};
@@ -35,9 +35,9 @@ pub(crate) use self::reports::Write;
 pub(crate) use self::survey::{Sources, Survey, is_federated};
 use crate::act::Action;
 use crate::garage::Endpoint;
-use crate::maintenance::ServiceStep;
 use crate::observe::{KubernetesView, Observation, evaluate};
-use crate::proof::{ProofDecision, Timings};
+use crate::operations::maintenance::ServiceStep;
+use crate::operations::proof::{ProofDecision, Timings};
 use crate::site::{self, pods};
 
 /// The most nodes or problems in one message.
@@ -55,8 +55,9 @@ const fn patience(timings: &Timings) -> i64 {
 
 /// Whether anything on record says that the site has had a layout. One that its members do not show may only be out of sight.
 fn had_a_layout(view: &KubernetesView) -> bool {
-    let has_role =
-        |node: &holdfast_crds::node::GarageNode| node.status.as_ref().is_some_and(|status| status.in_layout);
+    let has_role = |node: &holdfast_crds::resources::node::GarageNode| {
+        node.status.as_ref().is_some_and(|status| status.in_layout)
+    };
     view.cluster.status.as_ref().and_then(|status| status.layout_version) > Some(0)
         || view.garage_nodes.as_ref().is_none_or(|nodes| nodes.values().any(|node| has_role(node)))
 }
@@ -215,8 +216,10 @@ fn disk_replacement(view: &KubernetesView) -> Option<Record> {
 
 /// Whether a Node on which a member runs is cordoned, as before a drain or a reboot.
 fn is_cordoned(view: &KubernetesView) -> bool {
-    let running =
-        view.pods.iter().filter(|pod| pods::is_member_pod(pod) && site::identity::incarnation(pod).is_some());
+    let running = view
+        .pods
+        .iter()
+        .filter(|pod| pods::is_member_pod(pod) && site::members::identity::incarnation(pod).is_some());
     let mut nodes = running.filter_map(|pod| view.nodes.get(pods::node_name(pod)?));
     nodes.any(|node| node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true))
 }

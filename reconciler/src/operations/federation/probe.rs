@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::spec::RemoteCluster;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::spec::RemoteCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use crate::garage::AdminUrl;
 use crate::observe::{KubernetesView, Layout, NodeState};

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::{
-    Condition, FederationReason as Reason, FederationVerifiedReason, MESSAGE_MAX, cut_message,
-};
-use holdfast_crds::federation::{Federation, SiteReport};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::{SKIP_SITE, UNMANAGED_NODES};
-use holdfast_crds::units::count;
+use holdfast_crds::operations::federation::{Federation, SiteReport};
+use holdfast_crds::reports::conditions::{
+    Condition, FederationReason as Reason, FederationVerifiedReason, MESSAGE_MAX, cut_message,
+};
+use holdfast_crds::text::units::count;
 
 use super::survey::Survey;
 use super::{NAMED, probe};

@@ -1,7 +1,7 @@
 //! F11: the sites' reports as entries of the ledger. Each site has one entry, which it overwrites.
 
-use holdfast_crds::federation::SiteReport;
 use holdfast_crds::names::h32;
+use holdfast_crds::operations::federation::SiteReport;
 
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::Layout;
@@ -48,6 +48,6 @@ pub(super) fn writes(report: &SiteReport, own: &[Published]) -> Vec<Write> {
 /// Differs between two layouts with one version, also if only their tags do.
 pub(super) fn digest(layout: &Layout) -> String {
     let roles = layout.roles.iter().map(|(id, role)| (id, &role.zone, role.capacity, &role.tags));
-    let topology = crate::proof::topology_hash(layout);
+    let topology = crate::operations::proof::topology_hash(layout);
     h32(&serde_json::json!([roles.collect::<Vec<_>>(), topology]).to_string())
 }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::federation::{Federation, SiteReport, TurnPhase};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::{SKIP_SITE, UNMANAGED_NODES};
-use holdfast_crds::removal;
-use holdfast_crds::spec::SiteRole;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::federation::{Federation, SiteReport, TurnPhase};
+use holdfast_crds::operations::removal;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec::SiteRole;
 use kube::ResourceExt as _;
 
 use super::probe::Probe;
@@ -16,7 +16,7 @@ use super::turn;
 use crate::garage::ledger::Stored;
 use crate::garage::{Role, StagedChange};
 use crate::observe::{Core, KubernetesView, Observation, OtherSites, evaluate};
-use crate::proof::Timings;
+use crate::operations::proof::Timings;
 use crate::site::{self, recovery};
 
 /// Whether the site has anything to do with other sites.
@@ -221,7 +221,7 @@ impl Survey {
         Some(format!(
             "no site has reported on {}, such as {}. A site that has just joined reports within a minute, and one with an \
              earlier release needs an upgrade. Only for nodes that no site runs, set the annotation {UNMANAGED_NODES}={}",
-            holdfast_crds::units::count(self.uncovered.len(), "storage node"),
+            holdfast_crds::text::units::count(self.uncovered.len(), "storage node"),
             self.uncovered.first()?.short(),
             all.join(",")
         ))

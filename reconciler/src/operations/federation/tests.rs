@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::FederationReason as Reason;
-use holdfast_crds::federation::{Swap, Turn};
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::names::annotation::cluster::{SKIP_SITE, UNMANAGED_NODES};
-use holdfast_crds::spec::SiteRole;
+use holdfast_crds::operations::federation::{Swap, Turn};
+use holdfast_crds::reports::conditions::FederationReason as Reason;
+use holdfast_crds::resources::spec::SiteRole;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -166,7 +166,7 @@ impl Case {
             survey: &survey,
             probes: &self.probes,
             attempts: &self.attempts,
-            endpoints: &crate::load::endpoints(&observation.kubernetes, &memory),
+            endpoints: &crate::site_objects::load::endpoints(&observation.kubernetes, &memory),
             proof: &ProofDecision {
                 redundancy: None,
                 condition: None,
@@ -598,7 +598,7 @@ fn the_disk_replacement_of_another_site_starts_a_proof_unless_there_is_a_recent_
     case.edit(&json!({"status": {"redundancy": {"verification": verification}}}));
     let due = |case: &mut Case| {
         case.step();
-        crate::proof_input::for_proof(&case.world.kubernetes(), &site::Memory::default()).due
+        crate::operations::proof_input::for_proof(&case.world.kubernetes(), &site::Memory::default()).due
     };
     assert_eq!(due(&mut case), None);
     case.others[0].needs_proofs_since = Some(case.now);

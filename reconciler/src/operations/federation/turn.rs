@@ -8,8 +8,8 @@
 //! So if B has voted for A's request, B's current ID is younger than that request, and A cannot have voted for it without giving the
 //! request up. The argument needs no clock, and holds whichever of a site's past reports another site reads.
 
-use holdfast_crds::federation::{SiteReport, Turn, TurnPhase};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::federation::{SiteReport, Turn, TurnPhase};
+use holdfast_crds::reports::status::Time;
 
 /// What a site needs of the turn now.
 #[derive(Debug, Clone, Copy)]

@@ -2,11 +2,11 @@
 //!
 //! A gateway looks up keys and buckets only in its own tables, which the storage nodes fill. Garage's health check knows nothing of that.
 
-use holdfast_crds::conditions::GatewayReason as Reason;
-use holdfast_crds::gateways::{State, tier_name};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::workload::GATEWAY_ADMITTED;
 use holdfast_crds::names::label;
+use holdfast_crds::operations::gateways::{State, tier_name};
+use holdfast_crds::reports::conditions::GatewayReason as Reason;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use holdfast_crds::conditions::GatewayReason as Reason;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::conditions::GatewayReason as Reason;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::facts::{Facts, Finding, OwnView, Storage};
 use super::roster::{Gateway, Process};
-use crate::federation::{self, Dial};
 use crate::garage::{Dialed, Role};
-use crate::load;
 use crate::observe::evaluate;
 use crate::observe::kubernetes::container_port;
+use crate::operations::federation::{self, Dial};
+use crate::site_objects::load;
 
 const RPC_PORT: u16 = 3901;
 

@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::GatewayReason;
-use holdfast_crds::gateways::Gateways;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::{ClusterId, tag};
-use holdfast_crds::operation::Activity;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::gateways::Gateways;
+use holdfast_crds::operations::operation::Activity;
+use holdfast_crds::reports::conditions::GatewayReason;
+use holdfast_crds::reports::status::Time;
 
-use crate::disruption::majority::GATEWAY_SILENCE;
-use crate::federation::Attempts;
 use crate::garage::{Endpoint, FULL_TABLES, Layout, NodeState, Role, StagedChange, Worker, WorkerState};
 use crate::observe::{Core, KubernetesView, PeerView};
-use crate::proof::Timings;
-use crate::rollout::NamedPod;
+use crate::operations::disruption::majority::GATEWAY_SILENCE;
+use crate::operations::federation::Attempts;
+use crate::operations::proof::Timings;
+use crate::operations::rollout::NamedPod;
 use crate::site::desired::model::Site;
 use crate::site::{self, Incarnation};
 

@@ -13,17 +13,17 @@ mod roster;
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::conditions::{Condition, GatewayReason as Reason, OldTokenReason};
-use holdfast_crds::gateways::{self, Gateways};
 use holdfast_crds::names::GATEWAYS_FINALIZER;
+use holdfast_crds::operations::gateways::{self, Gateways};
+use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, OldTokenReason};
 use serde_json::{Map, Value};
 
 pub(crate) use self::facts::{Answers, Facts, Finding, OwnView, Runs, Storage, has_pushed};
 pub(crate) use self::objects::release_all;
 use crate::act::{Action, Kind};
-use crate::federation::Dial;
 use crate::garage::StagedChange;
 use crate::observe::{KubernetesView, evaluate};
+use crate::operations::federation::Dial;
 
 /// The most gateways or problems in one message.
 const NAMED: usize = 4;

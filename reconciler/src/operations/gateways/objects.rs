@@ -1,11 +1,11 @@
 //! The Kubernetes objects of the gateways: when they are written, and when they may go.
 
-use holdfast_crds::conditions::{GatewayReason as Reason, PoolsReason};
-use holdfast_crds::gateways::{OwnRole, State, tier_name};
 use holdfast_crds::names::annotation::cluster::RPC_IDENTITY_SHA256;
 use holdfast_crds::names::previous::NODE_FINALIZER;
 use holdfast_crds::names::{GATEWAYS_FINALIZER, label, rpc_fingerprint};
-use holdfast_crds::operation::{Kind as Operation, Stage};
+use holdfast_crds::operations::gateways::{OwnRole, State, tier_name};
+use holdfast_crds::operations::operation::{Kind as Operation, Stage};
+use holdfast_crds::reports::conditions::{GatewayReason as Reason, PoolsReason};
 use kube::{Resource, ResourceExt as _};
 use serde_json::json;
 

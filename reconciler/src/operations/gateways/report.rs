@@ -1,8 +1,8 @@
 //! `GatewaysReady`, and the status of each gateway's GarageNode and of an edge GarageCluster.
 
-use holdfast_crds::conditions::{Condition, GatewayReason as Reason, NodeReadyReason, cut_message};
-use holdfast_crds::gateways::State;
 use holdfast_crds::names::label;
+use holdfast_crds::operations::gateways::State;
+use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, NodeReadyReason, cut_message};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 

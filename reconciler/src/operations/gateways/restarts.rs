@@ -2,22 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::{Condition, GatewayReason as Reason, OldTokenReason, RolloutReason};
-use holdfast_crds::gateways::{OwnRole, State};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::h16;
-use holdfast_crds::operation::{Activity, Kind, Start};
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
-use holdfast_crds::spec::UpdateStrategyType;
+use holdfast_crds::operations::gateways::{OwnRole, State};
+use holdfast_crds::operations::operation::{Activity, Kind, Start};
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, OldTokenReason, RolloutReason};
+use holdfast_crds::resources::spec::UpdateStrategyType;
 use kube::ResourceExt as _;
 
 use super::facts::{Facts, Finding, RECONNECT};
 use super::roster::Gateway;
 use crate::act::Action;
 use crate::backend::{gateway_group, next_pod};
-use crate::disruption::majority;
 use crate::observe::evaluate;
-use crate::rollout::{self, Pools, Tokens};
+use crate::operations::disruption::majority;
+use crate::operations::rollout::{self, Pools, Tokens};
 use crate::site::pods;
 use crate::site::updates::{rollout_facts, tokens};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::GatewayReason as Reason;
-use holdfast_crds::gateways::{OwnRole, State};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::tag;
-use holdfast_crds::operation::{Activity, Kind, Start};
-use holdfast_crds::spec::SiteRole;
+use holdfast_crds::operations::gateways::{OwnRole, State};
+use holdfast_crds::operations::operation::{Activity, Kind, Start};
+use holdfast_crds::reports::conditions::GatewayReason as Reason;
+use holdfast_crds::resources::spec::SiteRole;
 
 use super::facts::{Facts, Finding, RECONNECT, Storage};
 use super::layout::{self, Next};
@@ -108,7 +108,7 @@ fn is_tagged(facts: &Facts<'_>, role: &Role) -> bool {
     let is_local = if facts.is_edge() {
         facts.storage.is_ok_and(|it| it.host.is_none()) && role.zone == facts.zone()
     } else {
-        !crate::federation::is_federated(facts.view())
+        !crate::operations::federation::is_federated(facts.view())
     };
     role.tags.contains(&roster::tier_tag())
         && (is_local && role.tags.contains(&facts.cluster.cluster_tag())

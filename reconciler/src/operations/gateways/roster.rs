@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::gateways::{LIMIT, State, slot_name, tier_name};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::workload::GATEWAY_ADMITTED;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::gateways::{LIMIT, State, slot_name, tier_name};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;

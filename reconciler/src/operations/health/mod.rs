@@ -3,12 +3,12 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use holdfast_crds::health::{CorruptionCounters, FailingWorker, MemberHealth, ScrubState};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::health::{CorruptionCounters, FailingWorker, MemberHealth, ScrubState};
 
 use crate::garage::{Activity, ScrubWorker, Worker, WorkerState};
 use crate::observe::databases::is_completed;
-use crate::proof::Facts;
+use crate::operations::proof::Facts;
 
 /// As many as the CRD allows.
 const MOST_WORKERS: usize = 8;

@@ -1,11 +1,11 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 use proptest::prelude::*;
 
 use super::*;
 use crate::observe::{GarageView, Silence};
-use crate::proof::{PodFacts, Settings, Site, SiteRole};
+use crate::operations::proof::{PodFacts, Settings, Site, SiteRole};
 use crate::testing::sim::garage::identity;
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::world::time;
@@ -29,10 +29,10 @@ impl Scene {
         let mut scene = Self { site: world.site, view, now: time(1_000_000), health: Vec::new() };
         for n in 0..3 {
             let workers = scene.workers(n);
-            workers.retain(|worker| worker.name != holdfast_crds::health::SCRUB_WORKER);
+            workers.retain(|worker| worker.name != holdfast_crds::reports::health::SCRUB_WORKER);
             workers.push(Worker {
                 id: 999,
-                name: holdfast_crds::health::SCRUB_WORKER.into(),
+                name: holdfast_crds::reports::health::SCRUB_WORKER.into(),
                 persistent_errors: Some(0),
                 ..workers[0].clone()
             });

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
-use holdfast_crds::operation::Kind as Operation;
-use holdfast_crds::requests::Acknowledgement;
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::Kind as Operation;
+use holdfast_crds::operations::requests::Acknowledgement;
+use holdfast_crds::reports::conditions::{ConditionStatus, FullyReplicatedReason};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -16,16 +16,16 @@ use kube::ResourceExt as _;
 use super::{Check, Input, keep, member};
 use crate::act::Kind;
 use crate::backend::{self, LiveObjects, LiveState, SiteState};
-use crate::caches::ended;
-use crate::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
 use crate::observe::Observation;
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
+use crate::operations::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
+use crate::operations::{conflicts, disruption};
 use crate::site::members::last_run;
 use crate::site::members::member::Member;
 use crate::site::members::obstacle::Cause;
 use crate::site::resources::{clients, eviction};
 use crate::site::updates::running_config;
-use crate::{conflicts, disruption};
+use crate::site_objects::caches::ended;
 
 /// The message for a hold that could not be protected from Flux.
 const UNPROTECTED: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
@@ -241,7 +241,7 @@ fn content(kubernetes: &KubernetesView, member: &MemberName) -> Check {
     let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let identity = nodes.find(|node| node.member().as_ref() == Some(member)).and_then(|node| node.node_id());
     let cluster = &kubernetes.cluster;
-    crate::content::obstacle(cluster.content_token(), cluster.content_proof(), identity).map_or(
+    crate::operations::content::obstacle(cluster.content_token(), cluster.content_proof(), identity).map_or(
         Ok(()),
         |why| {
             Err(format!(
@@ -490,7 +490,11 @@ fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: Nod
 
 /// What the other members report about missed writes. An unreferenced block with an error does not count: it only waits to be
 /// deleted, for which Garage also asks the stopped member.
-fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::ProofDecision) -> Others {
+fn others(
+    garage: &GarageView,
+    others: &BTreeSet<NodeId>,
+    proof: &crate::operations::proof::ProofDecision,
+) -> Others {
     let listed = |id: &NodeId| garage.block_errors.get(id).and_then(|answer| answer.as_ref().ok());
     let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
     let lacks = others.iter().find_map(|id| {

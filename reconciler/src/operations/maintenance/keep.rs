@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::requests::RequestKind;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::requests::RequestKind;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::validate::{ClusterView, takes_back};
 use kube::ResourceExt as _;
 use serde_json::Value;

@@ -7,7 +7,8 @@ pub use crate::backend::live::LiveObjects;
 use crate::backend::{self, SiteState};
 pub use crate::compat::member::{Pairs, absent, is_gone, left_alone, live, with_members};
 use crate::observe::Observation;
-use crate::{proof, site};
+use crate::operations::proof;
+use crate::site;
 
 /// The inputs of one reconcile.
 pub struct Input<'a> {
@@ -23,7 +24,7 @@ pub struct Input<'a> {
     pub settings: &'a site::Settings,
     /// What this reconcile decided about the proof.
     pub proof: &'a proof::Step,
-    /// What came of the step's [`ServiceStep::checks`](crate::maintenance::ServiceStep::checks), when it is asked again.
+    /// What came of the step's [`ServiceStep::checks`](crate::operations::maintenance::ServiceStep::checks), when it is asked again.
     pub dry_run: Option<Result<(), String>>,
 }
 

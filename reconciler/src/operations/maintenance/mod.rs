@@ -12,11 +12,15 @@ mod tests;
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
-use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, SpentRequests, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{
+    Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason,
+};
+use holdfast_crds::reports::status::{
+    NodeLocalService, ServiceOperation, ServicePhase as Phase, SpentRequests, Time,
+};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use crate::act::Action;
 use crate::backend;
@@ -25,7 +29,7 @@ pub use crate::compat::items::looked_at;
 use crate::observe::KubernetesView;
 use crate::site::runtime::disk_check;
 
-pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
+pub use crate::operations::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
 use hold::Annotation;
 pub use keep::keep;
 pub(crate) use requests::is_new;

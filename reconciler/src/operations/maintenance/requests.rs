@@ -1,17 +1,19 @@
 //! Reads the requests in the two annotations. A spent request is ignored.
 
-use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REBUILD, REPLACE_IDENTITY};
-use holdfast_crds::rebuild::{self, MemberRebuild};
-use holdfast_crds::replace_disk::{DiskRequest, Record};
-use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
-use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::rebuild::{self, MemberRebuild};
+use holdfast_crds::operations::replace_disk::{DiskRequest, Record};
+use holdfast_crds::operations::requests::{HoldRequest, ReplaceRequest};
+use holdfast_crds::reports::conditions::{
+    Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason,
+};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, SpentRequests};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use crate::backend;
-use crate::maintenance::refill;
 use crate::observe::KubernetesView;
+use crate::operations::maintenance::refill;
 
 /// The hold and the replacement that a cluster requests.
 pub(super) struct Requests {

@@ -1,7 +1,7 @@
 //! A node's blocks turn.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, NodeStage};
+use holdfast_crds::reports::status::{DeferReason, NodeStage};
 
 use super::losses::Loss;
 use super::metadata_loss::Scan;

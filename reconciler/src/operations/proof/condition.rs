@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::conditions::{self, FullyReplicatedReason as Reason};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, NodeStage, Phase, Redundancy, Scope};
-use holdfast_crds::units::count;
+use holdfast_crds::reports::conditions::{self, FullyReplicatedReason as Reason};
+use holdfast_crds::reports::status::{DeferReason, NodeStage, Phase, Redundancy, Scope};
+use holdfast_crds::text::units::count;
 
 use super::turns::Evaluation;
 

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::databases::{Counts, DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::reports::databases::{Counts, DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::reports::status::{Phase, Redundancy, Time};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;

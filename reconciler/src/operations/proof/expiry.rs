@@ -1,6 +1,6 @@
 //! The scans of an unfinished proof expire (P40). Only a scan finds a block file that vanished, so an old one says little.
 
-use holdfast_crds::status::{NodeStage, Phase, Redundancy, Time, Trigger};
+use holdfast_crds::reports::status::{NodeStage, Phase, Redundancy, Time, Trigger};
 
 use super::turns::Evaluation;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Incarnation, Time};
+use holdfast_crds::reports::status::{Incarnation, Time};
 
 use super::site::{Site, SiteRole};
 use super::timings::Timings;

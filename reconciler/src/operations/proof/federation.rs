@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Coordination, Redundancy};
+use holdfast_crds::reports::status::{Coordination, Redundancy};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;

@@ -1,6 +1,6 @@
 //! Records the outcome of a launch, in the second half of a reconciliation.
 
-use holdfast_crds::status::{NodeStage, Redundancy, Time};
+use holdfast_crds::reports::status::{NodeStage, Redundancy, Time};
 
 use crate::act::{Action, RepairKind};
 

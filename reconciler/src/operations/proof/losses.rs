@@ -1,7 +1,7 @@
 //! Detects nodes that lost, or may have lost, items or blocks since their turn.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase, Verification};
+use holdfast_crds::reports::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase, Verification};
 
 use super::facts::NodeFacts;
 use super::turns::Evaluation;

@@ -1,6 +1,6 @@
 //! Decides what to write when the object changed during a reconciliation.
 
-use holdfast_crds::status::Redundancy;
+use holdfast_crds::reports::status::Redundancy;
 
 /// The redundancy part to write after a status conflict.
 #[derive(Debug, Clone, PartialEq, Eq)]

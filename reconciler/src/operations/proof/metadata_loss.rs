@@ -1,11 +1,11 @@
 //! What a proof does while metadata may be lost: no blocks repair, and never True (P34, P38, P39).
 
-use holdfast_crds::conditions::FullyReplicatedReason;
-use holdfast_crds::databases::{DatabaseRecord, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
-use holdfast_crds::status::Phase;
-use holdfast_crds::units::{coarse_size, count};
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::databases::{DatabaseRecord, LossSign, SuspectedLoss};
+use holdfast_crds::reports::status::Phase;
+use holdfast_crds::text::units::{coarse_size, count};
 
 use super::databases::{accounted, digest, is_far_below, signed, used};
 use super::losses::Loss;

@@ -44,9 +44,9 @@ mod tests;
 #[cfg(test)]
 mod transitions;
 
-use holdfast_crds::databases::DatabaseRecord;
-use holdfast_crds::requests::RequestToken;
-use holdfast_crds::status::{Phase, Redundancy, Time, Verification};
+use holdfast_crds::operations::requests::RequestToken;
+use holdfast_crds::reports::databases::DatabaseRecord;
+use holdfast_crds::reports::status::{Phase, Redundancy, Time, Verification};
 
 pub use condition::Condition;
 pub(crate) use databases::is_emptied;

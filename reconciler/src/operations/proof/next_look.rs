@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{NodeStage, Redundancy, Time};
+use holdfast_crds::reports::status::{NodeStage, Redundancy, Time};
 
 use super::timings::Timings;
 

@@ -2,7 +2,7 @@
 
 use super::turns::Evaluation;
 use crate::observe::evaluate::{self, Room};
-use holdfast_crds::status::{NodeStage, Phase};
+use holdfast_crds::reports::status::{NodeStage, Phase};
 
 impl Evaluation<'_> {
     /// Finds the first failing precondition of a proof that could otherwise continue.

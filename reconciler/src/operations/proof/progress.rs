@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{
+use holdfast_crds::reports::status::{
     Coordination, Evidence, NodeRedundancy, NodeStage, Phase, Redundancy, Schedule, Scope, StorageNodes,
     Time, Verification,
 };

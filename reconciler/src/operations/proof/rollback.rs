@@ -3,8 +3,8 @@
 //! A snapshot can be only a little smaller than the database that it replaces. So the exact counts of each process are kept, and
 //! the first counts of the next process are compared with them.
 
-use holdfast_crds::databases::{Counts, DatabaseRecord};
-use holdfast_crds::status::{Redundancy, Time};
+use holdfast_crds::reports::databases::{Counts, DatabaseRecord};
+use holdfast_crds::reports::status::{Redundancy, Time};
 
 /// Seconds by which a Pod's status may lag behind a restart.
 const POD_STATUS_LAG: i64 = 60;

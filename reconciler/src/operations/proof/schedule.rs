@@ -1,7 +1,7 @@
 //! Proofs that start automatically: by an interval or a cron schedule, and after an outage (P48 to P51).
 
-use holdfast_crds::schedule::{Cadence, Plan, SHORTEST};
-use holdfast_crds::status::{Phase, Redundancy, Schedule, Time, Trigger, Verification};
+use holdfast_crds::operations::schedule::{Cadence, Plan, SHORTEST};
+use holdfast_crds::reports::status::{Phase, Redundancy, Schedule, Time, Trigger, Verification};
 
 use super::losses::is_completed;
 use super::timings::Timings;

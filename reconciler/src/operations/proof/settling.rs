@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Evidence, Phase, Time};
+use holdfast_crds::reports::status::{Evidence, Phase, Time};
 
 use super::facts::{Facts, NodeFacts};
 use super::turns::{Evaluation, Flow};

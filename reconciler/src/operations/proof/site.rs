@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::schedule::Plan;
-use holdfast_crds::status::{Time, Trigger, Verification};
+use holdfast_crds::operations::schedule::Plan;
+use holdfast_crds::reports::status::{Time, Trigger, Verification};
 
 /// What the proof needs to know of a GarageCluster and its objects.
 #[derive(Debug, Clone, Default)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use holdfast_crds::status::{NodeStage, Phase, Redundancy};
+use holdfast_crds::reports::status::{NodeStage, Phase, Redundancy};
 
 /// The duration of one proof, by what it waited for. It is displayed as a row of seconds below [`Self::HEADING`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

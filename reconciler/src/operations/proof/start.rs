@@ -1,8 +1,8 @@
 //! Baseline and start, and what a changed set of local nodes means.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::requests::RequestToken;
-use holdfast_crds::status::{Evidence, Phase, Trigger, Verification};
+use holdfast_crds::operations::requests::RequestToken;
+use holdfast_crds::reports::status::{Evidence, Phase, Trigger, Verification};
 
 use super::site::{Due, SiteRole};
 use super::topology::{Difference, difference, of_the_full_operator};

@@ -1,7 +1,7 @@
 //! A node's tables turn.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::DeferReason;
+use holdfast_crds::reports::status::DeferReason;
 
 use super::losses::Loss;
 use super::turns::{Evaluation, Flow, MAX_LAUNCHES};

@@ -7,7 +7,7 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::status::Phase;
+use holdfast_crds::reports::status::Phase;
 
 use super::{Busy, ProofDecision, SiteRole};
 use crate::testing::sim::observe::ReadFault;

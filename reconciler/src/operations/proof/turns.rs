@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{
+use holdfast_crds::reports::status::{
     DeferReason, DeferredNode, Evidence, NodeStage, Phase, Redundancy, Time, Verification,
 };
 

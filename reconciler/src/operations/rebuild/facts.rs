@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::claims::{Volume, Volumes};
-use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_RESUMED};
-use holdfast_crds::node::{GarageNode, PartitionStatus};
-use holdfast_crds::operation::{Kind, Stored};
-use holdfast_crds::rebuild::{self, MemberRebuild, check};
-use holdfast_crds::replace_disk::Step;
-use holdfast_crds::status::{Redundancy, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Kind, Stored};
+use holdfast_crds::operations::rebuild::{self, MemberRebuild, check};
+use holdfast_crds::operations::replace_disk::Step;
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::status::{Redundancy, Time};
+use holdfast_crds::resources::node::{GarageNode, PartitionStatus};
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::{Volume, Volumes};
 
 use super::{Current, Decision, Facts, Member, Proof, Request, step};
 use crate::backend;
 use crate::observe::{Core, KubernetesView, Observation, Partition, evaluate};
-use crate::proof::{ProofDecision, Timings};
+use crate::operations::proof::{ProofDecision, Timings};
 use crate::site::updates::engine;
 use crate::site::{Settings, SitePlan};
 
@@ -177,7 +177,7 @@ fn is_settled(input: &Input<'_>) -> Result<(), String> {
     if let Some(why) = input.observation.kubernetes.clock {
         return Err(why.to_owned());
     }
-    if !input.site.condition.as_ref().is_some_and(holdfast_crds::conditions::Condition::is_true) {
+    if !input.site.condition.as_ref().is_some_and(holdfast_crds::reports::conditions::Condition::is_true) {
         return Err("NodeLocalPoolsReady is not True; follow its message".to_owned());
     }
     if let Some(obstacle) = &input.site.obstacle {

@@ -7,10 +7,10 @@ mod facts;
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::conditions::{self, RebuildReason as Reason};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::rebuild::{MemberRebuild, Turn};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rebuild::{MemberRebuild, Turn};
+use holdfast_crds::reports::conditions::{self, RebuildReason as Reason};
+use holdfast_crds::reports::status::Time;
 
 use crate::backend::OutdatedDisks;
 pub(crate) use facts::{Input, plan};

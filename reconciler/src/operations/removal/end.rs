@@ -1,8 +1,8 @@
 //! How a removal ends: the member is stopped and its records are removed, or the request is withdrawn (D9, D10).
 
-use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::reports::conditions::RemovalReason as Reason;
 
 use super::preconditions::{change, roles_are_owned};
 use super::{Condition, Facts, RemovalStep, Waits, enter, handover, is_lost};

@@ -1,20 +1,20 @@
 //! Derives the inputs of a removal from an observation.
 
-use holdfast_crds::conditions::FullyReplicatedReason;
-use holdfast_crds::factor::FactorChange;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::operation::{Kind, Start, Stored};
-use holdfast_crds::removal::fit::{self, Disk};
-use holdfast_crds::removal::{self, MemberRemoval, Removal};
-use holdfast_crds::status::{NodeLocalService, Time};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::FactorChange;
+use holdfast_crds::operations::operation::{Kind, Start, Stored};
+use holdfast_crds::operations::removal::fit::{self, Disk};
+use holdfast_crds::operations::removal::{self, MemberRemoval, Removal};
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 use super::{Check, Facts, Proof, member};
-use crate::conflicts;
-use crate::maintenance::Input;
 use crate::observe::Observation;
-use crate::proof::{self, Timings};
+use crate::operations::conflicts;
+use crate::operations::maintenance::Input;
+use crate::operations::proof::{self, Timings};
 
 /// What the other operations decided in this reconciliation, so that no two of them begin together.
 #[derive(Debug, Clone, Copy)]

@@ -3,15 +3,15 @@
 //! A layout settles long before that. The member then sends its tables away, and offers each block to its new holders ten
 //! minutes later (G59). Meanwhile, they fetch the blocks from it.
 
-use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
-use holdfast_crds::units::count;
+use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::reports::conditions::RemovalReason as Reason;
+use holdfast_crds::text::units::count;
 
 use super::preconditions::nodes_up;
 use super::{Facts, RemovalStep, Waits, enter, is_lost};
 use crate::observe::{Core, evaluate};
-use crate::proof::Workers;
+use crate::operations::proof::Workers;
 use crate::site::runtime::layout::unsettled;
 
 const VERIFYING: &str = "the remaining nodes are being proven; FullyReplicated shows the progress";

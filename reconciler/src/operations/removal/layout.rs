@@ -1,14 +1,14 @@
 //! Removes the member's role in one layout version, and follows that version until it has settled (D5, D7).
 
-use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::reports::conditions::RemovalReason as Reason;
 
 use super::preconditions::{self, is_anything_staged};
 use super::{Facts, RemovalStep, Waits, enter, is_lost};
 use crate::act::Action;
 use crate::observe::{Core, evaluate};
-use crate::proof;
+use crate::operations::proof;
 use crate::site::runtime::layout::unsettled;
 
 /// A skip that has changed nothing is repeated after this many seconds.

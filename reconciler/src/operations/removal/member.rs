@@ -1,8 +1,8 @@
 //! The member under removal in Kubernetes: how it is stopped, and which records it leaves (D9, D11).
 
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::{self, Removal, RemovedMember};
+use holdfast_crds::operations::removal::{self, Removal, RemovedMember};
+use holdfast_crds::resources::node::GarageNode;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -11,9 +11,9 @@ use super::{Check, Member};
 use crate::act::{Action, Kind};
 use crate::backend::objects::delete;
 use crate::backend::{self, Retirement, SiteState};
-use crate::maintenance::Input;
-use crate::maintenance::member::with_site;
 use crate::observe::KubernetesView;
+use crate::operations::maintenance::Input;
+use crate::operations::maintenance::member::with_site;
 use crate::site;
 use crate::site::resources::clients;
 

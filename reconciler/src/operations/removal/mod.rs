@@ -21,22 +21,22 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::{self, RemovalReason as Reason};
-use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
-use holdfast_crds::removal::fit::Disk;
-use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
-use holdfast_crds::status::Time;
-use holdfast_crds::units::count;
+use holdfast_crds::operations::removal::fit::Disk;
+use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
+use holdfast_crds::reports::conditions::{self, RemovalReason as Reason};
+use holdfast_crds::reports::databases::DatabaseRecord;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::units::count;
 
 pub(crate) use facts::Context;
 pub(crate) use record::{Outcome, is_active, plan};
 
 use crate::act::Action;
-use crate::maintenance::Check;
 use crate::observe::{Core, GarageView, evaluate};
-use crate::proof::Timings;
+use crate::operations::maintenance::Check;
+use crate::operations::proof::Timings;
 
 /// `MemberRemoved`.
 pub(crate) type Condition = conditions::Condition<Reason>;

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::removal::Removal;
-use holdfast_crds::removal::fit::{self, Holder};
-use holdfast_crds::units::count;
+use holdfast_crds::operations::removal::Removal;
+use holdfast_crds::operations::removal::fit::{self, Holder};
+use holdfast_crds::reports::conditions::RemovalReason as Reason;
+use holdfast_crds::text::units::count;
 
 use super::{Check, Facts, Waits, is_lost};
 use crate::act::is_exactly_staged;
@@ -111,7 +111,7 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
     let Some(leaving) = holder(id) else { return Ok(()) };
     let rest: Vec<NodeId> = evaluate::storage_nodes(core).filter(|other| *other != id).collect();
     let holders: Vec<Holder> = rest.iter().copied().filter_map(holder).collect();
-    let mut locations = holdfast_crds::placement::Locations::default();
+    let mut locations = holdfast_crds::storage::placement::Locations::default();
     for (id, node) in &facts.machines {
         locations.insert(format!("node {}", id.short()), node, None);
     }

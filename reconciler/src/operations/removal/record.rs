@@ -1,22 +1,22 @@
 //! Keeps `status.memberRemoval`: which requests count, which one is handled, and which members stay excluded (D1, D2, D11).
 
-use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::names::annotation::node::DRAIN;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::{
+use holdfast_crds::operations::removal::{
     self, MAX_REMOVED, MemberRemoval, Removal, RemovalPhase as Phase, RemovedMember,
 };
-use holdfast_crds::spec::ZoneRedundancyMode;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::RemovalReason as Reason;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::spec::ZoneRedundancyMode;
 use kube::ResourceExt as _;
 
 use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
 use crate::backend;
-use crate::conflicts;
-use crate::maintenance::Input;
 use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
-use crate::proof::Busy;
+use crate::operations::conflicts;
+use crate::operations::maintenance::Input;
+use crate::operations::proof::Busy;
 
 /// What [`plan`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -1,14 +1,14 @@
 //! The changes that a replacement makes to other objects than the GarageCluster.
 
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
-use holdfast_crds::replace_disk::KeptRecord;
+use holdfast_crds::operations::replace_disk::KeptRecord;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::backend::claims::kept::{self, RETAIN};
-use crate::client::api::Permission;
-use crate::client::{Api, Error};
+use crate::site_requests::api::Permission;
+use crate::site_requests::{Api, Error};
 
 /// One change. Each follows from the objects, and can be repeated.
 #[derive(Debug, Clone, PartialEq)]

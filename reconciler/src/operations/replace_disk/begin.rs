@@ -1,23 +1,23 @@
 //! H45: the plan of a new replacement, and of a cancellation. Pure functions.
 
-use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::operation::{Kind, Start};
-use holdfast_crds::placement;
-use holdfast_crds::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
-use holdfast_crds::status::{Phase, Time};
+use holdfast_crds::operations::operation::{Kind, Start};
+use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
+use holdfast_crds::reports::conditions::OutOfServiceReason;
+use holdfast_crds::reports::status::{Phase, Time};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::placement;
 use k8s_openapi::api::core::v1::Node;
 
 use super::backend::claims::kept::has_one_copy;
 use super::case::{self, Fault};
 use super::next::Consent;
 use super::requests;
-use crate::client::machines::Machine;
-use crate::client::pending::{Asked, pending};
-use crate::client::request::Plan;
-use crate::client::{Error, Site, content, verdict, writers};
+use crate::site_requests::machines::Machine;
+use crate::site_requests::pending::{Asked, pending};
+use crate::site_requests::request::Plan;
+use crate::site_requests::{Error, Site, content, verdict, writers};
 
 fn refuse<T>(what: String) -> Result<T, Error> {
     Err(Error::refused(what))

@@ -1,13 +1,13 @@
 //! H45: the state of the member whose disk is to be replaced. Pure functions.
 
-use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::ids::{MemberName, is_named_in};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::resources::node::GarageNode;
 
-use crate::client::Site;
-use crate::client::machines::{Machine, has_other_identity};
-use crate::client::verdict::condition;
+use crate::site_requests::Site;
+use crate::site_requests::machines::{Machine, has_other_identity};
+use crate::site_requests::verdict::condition;
 
 /// Why no proof of the site can complete with a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

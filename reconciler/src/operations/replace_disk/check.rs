@@ -1,14 +1,14 @@
 //! H46: the Pod that checks or moves a member's disks, and its result.
 
 use holdfast_crds::names::PREFIX;
-use holdfast_crds::replace_disk::Record;
+use holdfast_crds::operations::replace_disk::Record;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::helper_pod::{self, State};
-use crate::client::{Error, Site};
+use crate::site_requests::{Error, Site};
 
 /// The name of its container.
 pub const CONTAINER: &str = helper_pod::spec::CONTAINER;

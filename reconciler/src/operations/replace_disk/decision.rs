@@ -1,12 +1,12 @@
 //! Reads what the pure functions need, and turns their result into a condition and the work that is next.
 
-use holdfast_crds::conditions::{Condition, ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK, REPLACE_DISK_REQUEST};
-use holdfast_crds::rebuild::Turn;
-use holdfast_crds::replace_disk::{DiskRequest, KeptRecord, Question, Record, Step};
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::rebuild::Turn;
+use holdfast_crds::operations::replace_disk::{DiskRequest, KeptRecord, Question, Record, Step};
+use holdfast_crds::reports::conditions::{Condition, ConditionType, ReplaceDiskReason as Reason};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{Node, Pod};
 
 use super::backend::{Disks, Objects};
@@ -16,10 +16,10 @@ use super::standing::{Standing, standing};
 use super::trial::{self, Trial, Tried};
 use super::turn::{self, Due};
 use super::{Action, begin, helper_pod, text};
-use crate::client::machines::Machine;
-use crate::client::request::{self, Plan};
-use crate::client::verdict::{self, condition};
-use crate::client::{Api, Error, ErrorKind, Site};
+use crate::site_requests::machines::Machine;
+use crate::site_requests::request::{self, Plan};
+use crate::site_requests::verdict::{self, condition};
+use crate::site_requests::{Api, Error, ErrorKind, Site};
 
 /// What the operator reports and does.
 #[derive(Debug, Default, PartialEq)]

@@ -1,11 +1,13 @@
 //! H44 to H48: the next action of a replacement. A pure function of its record, the cluster's objects and the confirmations.
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason as Reason};
-use holdfast_crds::federation::PROOF_SECONDS;
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::replace_disk::{KeptRecord, Question, Record, Step};
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::operations::federation::PROOF_SECONDS;
+use holdfast_crds::operations::replace_disk::{KeptRecord, Question, Record, Step};
+use holdfast_crds::reports::conditions::{
+    ConditionType, FullyReplicatedReason, OutOfServiceReason as Reason,
+};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, Time};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Resource, ResourceExt as _};
 
@@ -15,13 +17,13 @@ use super::backend::disk::aside;
 use super::case::{self, Fault};
 use super::helper_pod::{State as Check, state};
 use super::{Action, begin, check, requests, turn};
-use crate::client::machines::{Machine, has_other_identity};
-use crate::client::pending::proof_is_pending;
-use crate::client::request::{self, Plan};
-use crate::client::verdict::{self, Verdict, condition};
-use crate::client::{Error, Site, content};
-use crate::content::Obstacle;
 use crate::observe::kubernetes::ready_condition;
+use crate::operations::content::Obstacle;
+use crate::site_requests::machines::{Machine, has_other_identity};
+use crate::site_requests::pending::proof_is_pending;
+use crate::site_requests::request::{self, Plan};
+use crate::site_requests::verdict::{self, Verdict, condition};
+use crate::site_requests::{Error, Site, content};
 
 /// What was read just now.
 #[derive(Debug, Clone)]

@@ -1,14 +1,14 @@
 //! The writes of a replacement. Each is the plan of a single command, with the record in the same patch.
 
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::requests::RequestKind;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::requests::RequestKind;
+use holdfast_crds::reports::status::Time;
 
-use crate::client::Error;
-use crate::client::Site;
-use crate::client::pending::is_spent;
-use crate::client::request::{self, Change, Plan};
-use holdfast_crds::replace_disk::Record;
+use crate::site_requests::Error;
+use crate::site_requests::Site;
+use crate::site_requests::pending::is_spent;
+use crate::site_requests::request::{self, Change, Plan};
+use holdfast_crds::operations::replace_disk::Record;
 
 /// Only the record changes; `None` removes it.
 pub fn store(record: Option<&Record>) -> Plan {
@@ -45,7 +45,7 @@ pub fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<
 /// Requests a proof of content, with a token by which the replacement recognizes it.
 pub fn content(site: &Site, record: &Record) -> Result<Plan, Error> {
     let record = record.with(|it| it.verified_before = site.cluster.verified_at());
-    Ok(with(crate::client::content::request(site, true, record.started_at.timestamp())?, &record))
+    Ok(with(crate::site_requests::content::request(site, true, record.started_at.timestamp())?, &record))
 }
 
 /// Requests the hold.

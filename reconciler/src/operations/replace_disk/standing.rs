@@ -1,14 +1,14 @@
 //! Q3: what the request and the record of a site ask of the operator. Pure.
 
-use holdfast_crds::conditions::{Condition, ReplaceDiskReason as Reason};
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_REQUEST;
-use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::reports::conditions::{Condition, ReplaceDiskReason as Reason};
+use holdfast_crds::reports::status::Time;
 
 use super::backend::claims::kept::ONE_COPY;
 use super::{begin, requests, text};
-use crate::client::Site;
-use crate::client::request::Plan;
+use crate::site_requests::Site;
+use crate::site_requests::request::Plan;
 
 /// What is to be worked on.
 #[derive(Debug, PartialEq)]

@@ -1,7 +1,7 @@
 //! The steps of a replacement in words.
 
-use holdfast_crds::conditions::ReplaceDiskReason as Reason;
-use holdfast_crds::replace_disk::{Question, Record, Selection, Step};
+use holdfast_crds::operations::replace_disk::{Question, Record, Selection, Step};
+use holdfast_crds::reports::conditions::ReplaceDiskReason as Reason;
 
 /// In the message of `Replacing`, this separates the step from what it is waiting for.
 pub const DETAIL: &str = "; now: ";

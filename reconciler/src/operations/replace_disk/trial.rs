@@ -1,8 +1,8 @@
 //! H50: checks the whole plan of a replacement, and tries what it will need, while its member still runs.
 
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::replace_disk::Record;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::Record;
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::{PersistentVolume, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
@@ -13,10 +13,10 @@ use super::helper_pod::task::Task;
 use super::helper_pod::{self, State, state};
 use super::next::{self, Next};
 use super::{Action, begin};
-use crate::admission::Freed;
-use crate::client::backend::is_pod_of;
-use crate::client::machines::Machine;
-use crate::client::{Api, Error, Site};
+use crate::controller_runtime::admission::Freed;
+use crate::site_requests::backend::is_pod_of;
+use crate::site_requests::machines::Machine;
+use crate::site_requests::{Api, Error, Site};
 
 /// The seconds that a Node may take to pull the image and to run it.
 const WITHIN: i64 = 120;

@@ -1,19 +1,19 @@
 //! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof.
 
-use holdfast_crds::conditions::{ConditionType, RebuildReason};
-use holdfast_crds::rebuild::{MemberRebuild, Turn, wanted_volumes};
-use holdfast_crds::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rebuild::{MemberRebuild, Turn, wanted_volumes};
+use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
+use holdfast_crds::reports::conditions::{ConditionType, RebuildReason};
+use holdfast_crds::reports::status::Time;
 
 use super::backend::claims::supply::Supply;
 use super::backend::claims::{Member, kept};
 use super::case::{self, Fault};
 use super::next::Consent;
 use super::{Action, begin};
-use crate::client::backend::has_claims;
-use crate::client::machines::Machine;
-use crate::client::verdict::{self, Verdict, condition};
-use crate::client::{Api, Error, Site, request};
+use crate::site_requests::backend::has_claims;
+use crate::site_requests::machines::Machine;
+use crate::site_requests::verdict::{self, Verdict, condition};
+use crate::site_requests::{Api, Error, Site, request};
 
 /// A proof that completed within this many seconds, such as the last one of the previous turn, is also the first of this one.
 const REUSED_FOR: i64 = 3600;

@@ -13,10 +13,10 @@ mod tokens;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_crds::conditions::{self, OldTokenReason, RolloutReason as Reason};
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
+use holdfast_crds::reports::conditions::{self, OldTokenReason, RolloutReason as Reason};
+use holdfast_crds::reports::status::Time;
 
 use crate::act::{Action, Kind, Target};
 pub use crate::compat::items::rollout::Step;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
-use holdfast_crds::requests::{InvalidRequest, RestartRequest};
-use holdfast_crds::rollout::MemberRollout;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::requests::{InvalidRequest, RestartRequest};
+use holdfast_crds::operations::rollout::MemberRollout;
+use holdfast_crds::reports::status::Time;
 
 use super::{Facts, Pools, RolloutDecision};
 

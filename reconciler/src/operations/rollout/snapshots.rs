@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_crds::conditions::RolloutReason as Reason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
-use holdfast_crds::rollout::{MemberRollout, MemberSnapshot};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rollout::{MemberRollout, MemberSnapshot};
+use holdfast_crds::reports::conditions::RolloutReason as Reason;
+use holdfast_crds::reports::status::Time;
 
 use super::{Facts, RolloutDecision, SOON};
 use crate::garage::{Error, Snapshot};

@@ -5,10 +5,10 @@ mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::RolloutReason as Reason;
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase as Phase};
+use holdfast_crds::reports::conditions::RolloutReason as Reason;
+use holdfast_crds::reports::status::Time;
 
 use super::{Copied, Facts, First, Member, NamedPod, PodName, Pools, RolloutDecision, is_overdue, step};
 

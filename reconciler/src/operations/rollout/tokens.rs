@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::{Condition, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::rollout::MemberRollout;
+use holdfast_crds::operations::rollout::MemberRollout;
+use holdfast_crds::reports::conditions::{Condition, OldTokenReason, RolloutReason};
 
 use super::{Facts, Pools, RolloutDecision, is_requested};
 

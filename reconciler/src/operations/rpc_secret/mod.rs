@@ -6,11 +6,11 @@ mod preconditions;
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::conditions::{Condition, RpcSecretReason as Reason};
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::rpc_secret::{DOWNTIME, RpcSecretChange, RpcSecretPhase as Phase};
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::rpc_secret::{DOWNTIME, RpcSecretChange, RpcSecretPhase as Phase};
+use holdfast_crds::reports::conditions::{Condition, RpcSecretReason as Reason};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 pub(crate) use self::preconditions::Keys;
 use crate::act::Action;
@@ -61,7 +61,7 @@ pub(crate) fn step(facts: &Facts<'_>) -> Decision {
     let last = cluster.rpc_secret_change();
     let open = last.filter(|it| it.phase != Phase::Completed);
     // Q3: the request that a new cluster came with is spent by its first status.
-    let request = cluster.rpc_secret_request().filter(|_| !crate::maintenance::is_new(cluster));
+    let request = cluster.rpc_secret_request().filter(|_| !crate::operations::maintenance::is_new(cluster));
     if open.is_none() && request.is_none() {
         return ended(cluster, last.cloned());
     }

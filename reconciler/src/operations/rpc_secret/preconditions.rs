@@ -1,9 +1,9 @@
 //! Y2: what must hold before the RPC secret is changed.
 
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::conditions::{AccessReason, ConditionType, RpcSecretReason as Reason};
-use holdfast_crds::operation::{Kind, Start};
-use holdfast_crds::removal;
+use holdfast_crds::operations::operation::{Kind, Start};
+use holdfast_crds::operations::removal;
+use holdfast_crds::reports::conditions::{AccessReason, ConditionType, RpcSecretReason as Reason};
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Facts, absence};
 use crate::backend::SiteState;
 use crate::buckets::condition;
-use crate::conflicts;
+use crate::operations::conflicts;
 use crate::site::members::member::Member;
 use crate::site::pods;
 use crate::site::resources::{owners, rpc};

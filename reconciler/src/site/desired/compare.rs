@@ -1,6 +1,6 @@
 //! Whether an object that exists is already what was rendered.
 
-use holdfast_crds::units::amount;
+use holdfast_crds::text::units::amount;
 use serde_json::{Map, Value};
 
 /// Whether `found` has everything that `wanted` says. The API server adds defaults, so keys that only

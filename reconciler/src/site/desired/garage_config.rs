@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use holdfast_crds::destructive::{self, DEFAULT_SNAPSHOT_DIRECTORY};
 use holdfast_crds::names::DiskLayout;
-use holdfast_crds::snapshots;
-use holdfast_crds::spec::{DatabaseEngine, SecretKeyRef};
-use holdfast_crds::units::{DurationText, Quantity};
-use holdfast_crds::v1beta2::GarageClusterSpec;
+use holdfast_crds::reports::snapshots;
+use holdfast_crds::resources::spec::{DatabaseEngine, SecretKeyRef};
+use holdfast_crds::resources::v1beta2::GarageClusterSpec;
+use holdfast_crds::storage::destructive::{self, DEFAULT_SNAPSHOT_DIRECTORY};
+use holdfast_crds::text::units::{DurationText, Quantity};
 
 use super::model::{Pool, Ports, TomlInput};
 use super::toml::quoted;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::{MemberName, PoolName};
 use holdfast_crds::names::{ClusterId, DiskLayout};
-use holdfast_crds::spec::RefillSpeed;
+use holdfast_crds::resources::spec::RefillSpeed;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 

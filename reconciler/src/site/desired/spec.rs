@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::extras;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{clean_path, tag};
-use holdfast_crds::spec::{
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::resources::extras;
+use holdfast_crds::resources::spec::{
     LayoutPolicy, PodDisruptionBudgetSpec, PodFields, SecretKeyRef, SiteRole, UpdateStrategyType,
 };
-use holdfast_crds::status::ServicePhase;
-use holdfast_crds::units::InvalidUnit;
-use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec, NodeLocalPool};
+use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec, NodeLocalPool};
+use holdfast_crds::text::units::InvalidUnit;
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use serde::Serialize;
 use serde_json::Value;

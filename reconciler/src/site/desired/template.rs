@@ -1,11 +1,11 @@
 //! Brings the Pod template of a workload up to date. What the spec no longer has is removed (N59), and what admission adds stays (N160).
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::workload::{
     ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH,
     POD_SPEC_HASH, TEMPLATE_WRITTEN,
 };
 use holdfast_crds::names::{PREFIX, h16};
+use holdfast_crds::reports::conditions::PoolsReason;
 use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 

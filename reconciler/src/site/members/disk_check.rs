@@ -1,12 +1,12 @@
 //! What the check of the disks has reported in the members' Pods.
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
 use holdfast_crds::names::h16;
-use holdfast_crds::start::CHECK_DISKS;
-use holdfast_crds::start::Report;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::storage::start::CHECK_DISKS;
+use holdfast_crds::storage::start::Report;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 

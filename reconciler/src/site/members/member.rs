@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::reports::conditions::PoolsReason;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Map, Value};

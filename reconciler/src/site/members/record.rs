@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
-use holdfast_crds::node::{self, GarageNode, Refill};
-use holdfast_crds::requests::RemovalRequestKind;
+use holdfast_crds::operations::requests::RemovalRequestKind;
+use holdfast_crds::resources::node::{self, GarageNode, Refill};
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
-use crate::finalizers::waits_for;
+use crate::controller_runtime::finalizers::waits_for;
 use crate::garage::Version;
 use crate::observe::KubernetesView;
 use crate::site::desired::compare;
@@ -46,7 +46,7 @@ pub(crate) fn read_some(
     let read = |node: &Arc<GarageNode>| {
         let member = name(node)?;
         let value = serde_json::to_value(node.as_ref()).ok()?;
-        let is_to_be_removed = holdfast_crds::removal::is_ours(&kubernetes.cluster, node);
+        let is_to_be_removed = holdfast_crds::operations::removal::is_ours(&kubernetes.cluster, node);
         Some((
             member.clone(),
             Record { value, name: node.metadata.name.clone()?, pair: member, is_to_be_removed },

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
-use holdfast_crds::removal::{RemovalPhase, RemovedMember};
+use holdfast_crds::operations::removal::{RemovalPhase, RemovedMember};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 

@@ -1,8 +1,8 @@
 //! Explains why a member that should run has no process yet, as far as its Pod shows it.
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::start::CHECK_DISKS;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::start::CHECK_DISKS;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::ResourceExt as _;

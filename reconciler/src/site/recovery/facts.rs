@@ -2,7 +2,7 @@
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 
 use super::Evidence;
 use crate::garage::ledger::Entry;

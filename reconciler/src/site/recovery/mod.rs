@@ -11,12 +11,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::claims::GroupMember;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, tag};
-use holdfast_crds::removal::{MAX_REMOVED, RemovedMember};
-use holdfast_crds::status::ServicePhase;
+use holdfast_crds::operations::removal::{MAX_REMOVED, RemovedMember};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::storage::claims::GroupMember;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 

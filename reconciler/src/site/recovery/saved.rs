@@ -1,7 +1,7 @@
 //! The ConfigMap `CLUSTER-records`. It has no owner, and exists only while the status has something that cannot be observed again.
 
-use holdfast_crds::claims::is_manual;
 use holdfast_crds::names::{ClusterId, label};
+use holdfast_crds::storage::claims::is_manual;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -54,7 +54,9 @@ pub(super) fn lacking(mut saved: Past, known: &Past, input: &Input<'_>) -> Past 
     saved.removed.retain(|it| {
         !known.removed.iter().any(|have| (&have.member, have.node_id) == (&it.member, it.node_id))
     });
-    saved.removed.truncate(holdfast_crds::removal::MAX_REMOVED.saturating_sub(known.removed.len()));
+    saved
+        .removed
+        .truncate(holdfast_crds::operations::removal::MAX_REMOVED.saturating_sub(known.removed.len()));
     saved.replaced_identities.retain(|id| !known.knows(*id) && !is_in_layout_on_record(*id, view));
     saved.group_members.retain(|it| {
         let exists = view.garage_nodes.as_ref().is_none_or(|nodes| nodes.contains_key(&it.garage_node));

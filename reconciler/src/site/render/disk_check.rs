@@ -1,8 +1,8 @@
 //! The init container that checks a member's disks before Garage starts (N150).
 
-use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE, TASK_FORMAT};
+use holdfast_crds::storage::claims::METADATA_MOUNT;
+use holdfast_crds::storage::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE, TASK_FORMAT};
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde_json::{Value, json};
 

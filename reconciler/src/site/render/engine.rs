@@ -1,6 +1,6 @@
 //! The init container that lets the metadata disk decide a member's database engine (U3).
 
-use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::storage::claims::METADATA_MOUNT;
 use serde_json::{Value, json};
 
 use super::config::KEY;

@@ -1,9 +1,9 @@
 //! The Pod of a member. A backend supplies its disks and its placement.
 
-use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::DiskLayout;
 use holdfast_crds::names::label;
 use holdfast_crds::names::{annotation, h16};
+use holdfast_crds::storage::claims::METADATA_MOUNT;
 use serde_json::{Map, Value, json};
 
 use super::config::{KEY, MemberConfig};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
+use holdfast_crds::reports::conditions::PoolsReason;
 use jiff::SignedDuration;
 
 use crate::observe::{GarageView, evaluate};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{Condition, ConditionType, NodeReadyReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::node::Refill;
+use holdfast_crds::reports::conditions::{Condition, ConditionType, NodeReadyReason};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::node::Refill;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::snapshot_status;
 use super::status::{seconds, whole};
 use crate::act::{Action, Kind, Target};
+use crate::controller_runtime::status_merge::{merge_conditions, replacing};
 use crate::garage::Version;
 use crate::observe::Partition;
 use crate::site::Input;
@@ -21,7 +22,6 @@ use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::record::Record;
 use crate::site::updates::image;
-use crate::status_merge::{merge_conditions, replacing};
 
 /// Plans at most one write for each GarageNode.
 pub(crate) fn plan(

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::snapshots::{self, NONE_TAKEN, SnapshotState, Snapshots};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::snapshots::{self, NONE_TAKEN, SnapshotState, Snapshots};
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use serde::Deserialize as _;
 

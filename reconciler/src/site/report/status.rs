@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
+use holdfast_crds::reports::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use super::condition::is_failure;
+pub use crate::controller_runtime::status_merge::whole;
 use crate::observe::{BlockError, BlockErrors, Core, evaluate};
 use crate::site::Input;
 use crate::site::desired::model::Site;
@@ -16,7 +17,6 @@ use crate::site::desired::spec::ClusterView;
 use crate::site::members::member::Roster;
 use crate::site::pods::is_ready;
 use crate::site::problem;
-pub use crate::status_merge::whole;
 
 /// Fields of the status, by name. Absent ones are left as they are.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::{NodeReadyReason, PoolsReason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
-use holdfast_crds::node::GarageNodeStatus;
+use holdfast_crds::reports::conditions::{NodeReadyReason, PoolsReason};
+use holdfast_crds::resources::node::GarageNodeStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;

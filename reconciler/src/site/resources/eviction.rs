@@ -4,9 +4,9 @@
 //! site may lose a node again, and the budget counts only labelled Pods. A recreated Pod starts without the label, which closes
 //! the budget even while the operator is down. A second budget protects the Pods without the label.
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, label};
+use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;

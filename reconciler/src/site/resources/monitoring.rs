@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{Condition, MonitoringReason};
 use holdfast_crds::names::annotation::cluster::STATIC_CREDENTIALS_SECRET;
 use holdfast_crds::names::{ClusterId, label};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::{Condition, MonitoringReason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

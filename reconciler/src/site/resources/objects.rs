@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::{ClusterId, annotation};
+use holdfast_crds::reports::conditions::PoolsReason;
 use kube::ResourceExt as _;
 use serde_json::Value;
 

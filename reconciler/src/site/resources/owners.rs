@@ -2,10 +2,10 @@
 //!
 //! A backup tool restores objects without their owners, and `--cascade=orphan` leaves them so.
 
-use holdfast_crds::claims::is_manual;
 use holdfast_crds::names::annotation::workload::CONFIG_BASE_NAME;
 use holdfast_crds::names::{ClusterId, label};
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::claims::is_manual;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Resource, ResourceExt as _};

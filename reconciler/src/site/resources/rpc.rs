@@ -7,7 +7,7 @@ use holdfast_crds::names::annotation::cluster::{
     RPC_IDENTITY_REPLACES, RPC_IDENTITY_SHA256, RPC_IDENTITY_SOURCE,
 };
 use holdfast_crds::names::{self, ClusterId, label};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::ResourceExt as _;
 use serde_json::{Map, json};

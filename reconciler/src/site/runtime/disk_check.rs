@@ -3,11 +3,11 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::ALLOW_START;
-use holdfast_crds::start::{LIST_FILE, List};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::start::{LIST_FILE, List};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use serde_json::json;

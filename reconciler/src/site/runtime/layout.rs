@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::names::tag;
+use holdfast_crds::reports::conditions::PoolsReason;
 
 use crate::act::{Action, same_change};
 use crate::observe::{Core, Role, StagedChange, evaluate};

@@ -10,9 +10,9 @@ pub mod single;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::node::{ChangedVariable, Refill};
-use holdfast_crds::spec::RefillSpeed;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::{ChangedVariable, Refill};
+use holdfast_crds::resources::spec::RefillSpeed;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::act::Action;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 

@@ -8,8 +8,8 @@ use rstest::rstest;
 
 use super::world::{World, id};
 use crate::act::{Action, Answer, Kind, Outcome};
-use crate::load::endpoints;
 use crate::observe::{Observation, Silence};
+use crate::site_objects::load::endpoints;
 
 #[test]
 fn a_site_comes_up_in_one_layout_version_and_is_then_quiet() {

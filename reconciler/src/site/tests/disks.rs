@@ -1,6 +1,6 @@
 //! A spec that would start members on other disks and was applied without admission validation.
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use serde_json::{Value, json};
 
 use super::world::World;

@@ -1,7 +1,7 @@
 //! External changes to the pools' objects, and name collisions.
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use serde_json::{Value, json};
 
 use super::world::{Disk, World, id};

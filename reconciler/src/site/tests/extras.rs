@@ -1,6 +1,6 @@
 //! Containers and volumes of a user's own in the Pods of a pool (N42).
 
-use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::reports::conditions::PoolsReason;
 use serde_json::{Value, json};
 
 use super::world::World;

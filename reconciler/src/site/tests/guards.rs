@@ -1,14 +1,14 @@
 //! What stays closed or unchanged although the spec allows it: destructive settings, clients, claims in use, and a shared layout.
 
-use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::reports::conditions::PoolsReason;
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::world::{NAME, World, id, now};
 use crate::act::{Action, Kind};
 use crate::backend::objects::claims_in_use;
-use crate::proof::{self, Facts};
-use crate::proof_input::for_proof;
+use crate::operations::proof::{self, Facts};
+use crate::operations::proof_input::for_proof;
 
 const NODES: [&str; 4] = ["kn-1", "kn-2", "kn-3", "kn-4"];
 
@@ -146,7 +146,7 @@ fn a_node_that_runs_elsewhere_is_remote_although_it_has_the_tags_of_the_writer(
     edit(&mut world, &json!({"layoutManagement": {"siteRole": role}}));
     let observation = observe(&world);
     let site = for_proof(&observation.kubernetes, &world.memory(&observation));
-    let now = holdfast_crds::status::Time::new(now());
+    let now = holdfast_crds::reports::status::Time::new(now());
     let facts = Facts::read(&site, &observation.garage, now, &proof::Settings::default()).unwrap();
     assert!(facts.federated && !facts.local.contains(&id(0xee)));
     // Without a `siteRole`, a lost GarageNode is just as likely.

@@ -1,13 +1,13 @@
 //! Edits of the spec that got past admission, followed by what an eviction or a shutdown does: new Pods from the template.
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
-use holdfast_crds::requests::HoldRequest;
+use holdfast_crds::operations::requests::HoldRequest;
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::world::{NAME, World};
 use crate::act::{Action, Kind};
-use crate::disruption::needs_every_node;
+use crate::operations::disruption::needs_every_node;
 use crate::site::updates::running_config::acknowledges_one_copy;
 
 const SET: &str = "site-a-storage-fast";

@@ -1,7 +1,7 @@
 //! One clear condition for each bad input, and nothing changed by it.
 
-use holdfast_crds::conditions::{ConditionStatus, ConditionType, PoolsReason};
-use holdfast_crds::status::GarageClusterStatus;
+use holdfast_crds::reports::conditions::{ConditionStatus, ConditionType, PoolsReason};
+use holdfast_crds::reports::status::GarageClusterStatus;
 use serde_json::json;
 
 use super::world::{NAMESPACE, World, id};
@@ -128,7 +128,7 @@ fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
         world.edit(Kind::GarageNode, name, |n| {
             n["metadata"]["annotations"]["garage.rajsingh.info/operator-suspended"] = value.into();
         });
-        let conflict = crate::conflicts::conflicting(&world.observe().kubernetes);
+        let conflict = crate::operations::conflicts::conflicting(&world.observe().kubernetes);
         assert_eq!(conflict.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
         let pools = world.plan().condition.unwrap();
         assert_eq!(pools.reason == PoolsReason::Suspended, suspended, "{value:?}: {}", pools.message);

@@ -1,6 +1,6 @@
 //! The init container that keeps a member that was down from undoing changes.
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use rstest::rstest;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::node::Refill;
-use holdfast_crds::spec::RefillSpeed;
+use holdfast_crds::resources::node::Refill;
+use holdfast_crds::resources::spec::RefillSpeed;
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 use serde_json::{Value, json};

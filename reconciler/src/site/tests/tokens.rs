@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
-use holdfast_crds::conditions::OldTokenReason as Reason;
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::reports::conditions::OldTokenReason as Reason;
+use holdfast_crds::reports::status::Time;
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::world::{NAME, World, now};
 use crate::act::Kind;
-use crate::rollout::{self, Facts, First, NamedPod, Pools, RolloutDecision};
+use crate::operations::rollout::{self, Facts, First, NamedPod, Pools, RolloutDecision};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 const SOURCE: &str = "site-a-admin";

@@ -1,7 +1,7 @@
 //! Another Garage version enters the Pod template only when it is prepared.
 
-use holdfast_crds::conditions::ConditionStatus;
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
+use holdfast_crds::reports::conditions::ConditionStatus;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use super::world::{World, id};
 use crate::act::Kind;
 use crate::garage::{Database, TableSizes};
 use crate::observe::Partition;
-use crate::rollout::{Space, Upgrade};
+use crate::operations::rollout::{Space, Upgrade};
 
 const SET: &str = "site-a-storage-fast";
 const POD: &str = "site-a-storage-fast-kn-2";
@@ -73,7 +73,7 @@ fn an_evicted_member_keeps_its_version_until_the_new_one_is_prepared(
 #[test]
 fn a_held_member_is_released_with_the_version_that_it_had() {
     let mut world = site(&json!({}));
-    world.held = Some("fast/kn-2".parse::<holdfast_crds::requests::HoldRequest>().unwrap().0);
+    world.held = Some("fast/kn-2".parse::<holdfast_crds::operations::requests::HoldRequest>().unwrap().0);
     patch(&mut world, &json!({"spec": {"image": NEW}}));
     assert_eq!(upgrade(&world).pending[1].run, None);
     world.held = None;
@@ -307,7 +307,7 @@ fn a_version_that_was_recorded_by_mistake_can_be_reset() {
 #[test]
 #[allow(deprecated)]
 fn the_functions_of_earlier_releases_report_the_withheld_image_too() {
-    use crate::pool::{self, Input, membership::Members, record, spec};
+    use crate::compat::pool::{self, Input, membership::Members, record, spec};
 
     let mut world = site(&json!({}));
     patch(&mut world, &json!({"spec": {"image": NEW}}));

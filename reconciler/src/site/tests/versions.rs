@@ -1,6 +1,6 @@
 //! Which Garage the members start.
 
-use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
+use holdfast_crds::reports::conditions::{ConditionStatus, PoolsReason};
 use serde_json::{Value, json};
 
 use super::world::World;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FINALIZER};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Resource, ResourceExt as _};
 use serde_json::json;

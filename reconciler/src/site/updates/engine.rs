@@ -1,9 +1,9 @@
 //! U3: while the members of a site may have different database engines, each one's disk decides which it starts with.
 
 use holdfast_crds::names::annotation::cluster::REBUILD;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::running::RunningConfig;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::running::RunningConfig;
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 
 use super::mounted::{Source, setting};

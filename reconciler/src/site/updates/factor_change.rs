@@ -1,11 +1,11 @@
-//! How the members run while the replication factor is raised (X4, X5). `crate::factor` decides the phase.
+//! How the members run while the replication factor is raised (X4, X5). `crate::operations::factor` decides the phase.
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::factor::{FactorChange, FactorPhase};
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::{FactorChange, FactorPhase};
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::running_config;
 use crate::observe::KubernetesView;

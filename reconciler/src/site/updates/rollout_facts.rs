@@ -1,18 +1,18 @@
 //! What a rollout needs to know about the members.
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
 use holdfast_crds::names::h16;
-use holdfast_crds::requests::RestartRequest;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::requests::RestartRequest;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::{image, upgrade};
 use crate::act::{Action, Kind};
 use crate::observe::{Core, Observation, evaluate};
-use crate::rollout::{self, PodName, Pools, Restart};
+use crate::operations::rollout::{self, PodName, Pools, Restart};
 use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster};
 use crate::site::pods;

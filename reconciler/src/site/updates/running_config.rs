@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::running::{Difference, RunningConfig};
-use holdfast_crds::spec::ConsistencyMode;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::running::{Difference, RunningConfig};
+use holdfast_crds::resources::spec::ConsistencyMode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
 use super::engine;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::snapshots::DEFAULT_INTERVAL;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::reports::snapshots::DEFAULT_INTERVAL;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::running_config::{self, Source};
 use super::upgrade::mount_of;

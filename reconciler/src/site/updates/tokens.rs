@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
-use crate::rollout::{OldToken, Tokens};
+use crate::operations::rollout::{OldToken, Tokens};
 use crate::site::desired::model::{SecretKey, Site};
 use crate::site::pods::{self, ADMIN_TOKEN, METRICS_TOKEN, token_key};
 use crate::site::resources::{secret_data, secrets};

@@ -2,18 +2,18 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::claims::METADATA_MOUNT;
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
 use holdfast_crds::names::clean_path;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::METADATA_MOUNT;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::image;
 use super::running_config::{self, Source};
 use crate::garage::{TableSizes, Version};
 use crate::observe::{KubernetesView, Observation, Partition, evaluate};
-use crate::rollout::{Pending, Space, Upgrade};
+use crate::operations::rollout::{Pending, Space, Upgrade};
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::record::Record;
 use crate::site::pods;

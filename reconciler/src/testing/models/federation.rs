@@ -6,12 +6,12 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::federation::{SiteReport, Turn};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::federation::{SiteReport, Turn};
+use holdfast_crds::reports::status::Time;
 use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
-use crate::federation::turn::{self, Needs};
+use crate::operations::federation::turn::{self, Needs};
 
 const ONE: &str = "at most one site may take a member down";
 

@@ -8,9 +8,9 @@
 //! partition later than Kubernetes (80 s against 50 s); and a Pod on a Ready Node is force-deleted only while Garage
 //! still sees its process.
 
-use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::{MemberName, MemberRef, NodeId};
-use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use holdfast_crds::reports::conditions::OutOfServiceReason;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase, Time};
 use rstest::rstest;
 use stateright::{Model, Property};
 
@@ -19,7 +19,9 @@ use crate::act::{self, Kind};
 use crate::backend::claims::switch::Replicas;
 use crate::backend::node_local::switch::ActivationLabel;
 use crate::backend::{LiveState, Machine, Switch};
-use crate::maintenance::hold::{Annotation, Condition, HoldFacts, MemberPod, Others, begin, plan};
+use crate::operations::maintenance::hold::{
+    Annotation, Condition, HoldFacts, MemberPod, Others, begin, plan,
+};
 
 /// Seconds of a tick: a kubelet's grace, and Garage's return.
 const TICK: i64 = 30;

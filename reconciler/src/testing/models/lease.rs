@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
-use crate::lease::{
+use crate::controller_runtime::lease::{
     Decision, Seen, Timing, claimed, decide, ends_in_time, holds_until, is_held_by_another, is_lost, observe,
     released,
 };

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{LayoutVersion, MemberName, NodeId};
-use holdfast_crds::requests::ReplaceRequest;
-use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use holdfast_crds::operations::requests::ReplaceRequest;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase, Time};
 use rstest::rstest;
 use serde_json::json;
 use stateright::{Model, Property};
@@ -15,11 +15,11 @@ use stateright::{Model, Property};
 use super::{Bounds, Stored, catches, check, is_sample};
 use crate::act::{Action as Do, Kind, PatchBuilder, Target, is_exactly_staged, roles_hold, same_change};
 use crate::backend::claims;
-use crate::maintenance::refill::{Facts, NewProcess, Pins, Write, step};
 use crate::observe::{
     Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState,
     NotObserved, Partition, PeerView, Role, Silence, StagedChange, Tracker, ZoneRedundancy,
 };
+use crate::operations::maintenance::refill::{Facts, NewProcess, Pins, Write, step};
 use crate::site::members::record::Record;
 
 /// Seconds of a tick: a skip may be asked for again.

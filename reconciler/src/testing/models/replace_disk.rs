@@ -7,19 +7,19 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::names::label;
-use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::reports::status::Time;
 use serde_json::{Value, from_value, json};
 use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
-use crate::client::Site;
-use crate::client::machines::Machine;
-use crate::replace_disk::backend::claims::{Member, plan};
-use crate::replace_disk::backend::{Disks, Objects};
-use crate::replace_disk::next::{Consent, Facts, Next, next};
-use crate::replace_disk::standing::{Standing, standing};
-use crate::replace_disk::{Action, begin};
+use crate::operations::replace_disk::backend::claims::{Member, plan};
+use crate::operations::replace_disk::backend::{Disks, Objects};
+use crate::operations::replace_disk::next::{Consent, Facts, Next, next};
+use crate::operations::replace_disk::standing::{Standing, standing};
+use crate::operations::replace_disk::{Action, begin};
+use crate::site_requests::Site;
+use crate::site_requests::machines::Machine;
 use crate::testing::fixtures::objects::{cluster, id, member, node, pod};
 
 const MEMBER: &str = "n2";
@@ -197,7 +197,7 @@ impl State {
             "spec": {"replicas": i32::from(!is_stopped), "selector": {}, "volumeClaimTemplates": templates, "template": {"spec": {"containers": []}}}});
         let workload = from_value(workload).unwrap();
         let declared = json!({"metadata": {"size": "1Gi"}, "data": {"size": "1Gi"}});
-        let declared = holdfast_crds::claims::Volumes::of_node(Some(&declared)).unwrap();
+        let declared = holdfast_crds::storage::claims::Volumes::of_node(Some(&declared)).unwrap();
         let found = |slot: usize| {
             let claim = self.slots[slot].claim;
             let volume = claim.map(|claim| self.volume(slot, claim.is_old_volume, bug));

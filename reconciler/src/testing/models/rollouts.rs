@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
+use holdfast_crds::reports::status::Time;
 use stateright::{Model, Property};
 
 use super::{Bounds, Stored, catches, check, is_sample};
-use crate::rollout::{Facts, First, Member, NamedPod, PodName, Pools, is_overdue, step};
+use crate::operations::rollout::{Facts, First, Member, NamedPod, PodName, Pools, is_overdue, step};
 
 /// Seconds of a tick: longer than a Pod may take to be deleted, and as long as a member is named before it goes.
 const TICK: i64 = 60;

@@ -11,15 +11,15 @@
 
 use std::sync::LazyLock;
 
-use holdfast_crds::conditions::FullyReplicatedReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::reports::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::reports::status::{Phase, Redundancy, Time};
 use stateright::{Model, Property};
 
 use super::turns::Status;
 use super::{Bounds, catches, check};
 use crate::act::{Action as Launch, RepairKind};
-use crate::proof::{self, LaunchOutcome, Member, PodFacts, Settings, SiteRole, Timings};
+use crate::operations::proof::{self, LaunchOutcome, Member, PodFacts, Settings, SiteRole, Timings};
 use crate::testing::sim::GarageVersion;
 use crate::testing::sim::garage::{FIRST_REPAIR, Garage, RepairRun};
 use crate::testing::sim::observe::{ReadFault, observe};

@@ -14,13 +14,13 @@
 use std::sync::LazyLock;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Phase, Redundancy, Verification};
+use holdfast_crds::reports::status::{Phase, Redundancy, Verification};
 use stateright::{Model, Property};
 
 use super::{Bounds, Stored, catches, check, is_sample};
 use crate::act::{Action as Launch, RepairKind};
 use crate::observe::GarageView;
-use crate::proof::{self, LaunchOutcome, Member, PodFacts, Settings, Site, SiteRole, Timings};
+use crate::operations::proof::{self, LaunchOutcome, Member, PodFacts, Settings, Site, SiteRole, Timings};
 use crate::testing::sim::garage::{FIRST_REPAIR, Garage, RepairRun};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::world::time;

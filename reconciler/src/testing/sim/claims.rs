@@ -63,7 +63,7 @@ impl World {
     fn grant_sizes(&mut self) {
         for claim in self.of(Kind::PersistentVolumeClaim).into_iter().cloned().collect::<Vec<_>>() {
             let asked = &claim["spec"]["resources"]["requests"]["storage"];
-            let size = |quantity: &Value| quantity.as_str().and_then(holdfast_crds::units::amount);
+            let size = |quantity: &Value| quantity.as_str().and_then(holdfast_crds::text::units::amount);
             if claim["spec"]["volumeName"].is_string()
                 && claim["metadata"]["annotations"][NO_RESIZER].is_null()
                 && size(&claim["status"]["capacity"]["storage"]) < size(asked)

@@ -1,14 +1,14 @@
 //! What must hold after every event.
 
-use holdfast_crds::conditions::ConditionStatus;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::conditions::ConditionStatus;
 
 use super::garage::{Alive, GarageVersion};
 use super::observe::endpoint;
 use super::world::World;
 use crate::act::{Action, RepairKind};
 use crate::observe::GarageView;
-use crate::proof::ProofDecision;
+use crate::operations::proof::ProofDecision;
 
 /// What was broken. Each is one family of invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]

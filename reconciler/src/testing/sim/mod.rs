@@ -1,5 +1,5 @@
 //! An executable model of Garage, of the status write and of failures, and a simulator that drives
-//! [`crate::proof::step`] through seeded schedules.
+//! [`crate::operations::proof::step`] through seeded schedules.
 //!
 //! For tests only: it is compiled under `cfg(test)` or the feature `simulation`, never into the operator. The model
 //! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::status::{Phase, Redundancy};
+use holdfast_crds::reports::status::{Phase, Redundancy};
 
 use super::world::{World, time};
 use crate::act::{Action, RepairKind};
 use crate::observe::{GarageView, WorkerState};
-use crate::proof::{ProofDecision, Settings, Site};
+use crate::operations::proof::{ProofDecision, Settings, Site};
 
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -312,7 +312,7 @@ impl Mutation {
                 {
                     *v = before.clone();
                     if let Some(c) = &mut step.condition {
-                        c.status = holdfast_crds::conditions::ConditionStatus::True;
+                        c.status = holdfast_crds::reports::conditions::ConditionStatus::True;
                     }
                 }
             }

@@ -414,7 +414,7 @@ impl World {
     pub fn write_status(&mut self, step: &SitePlan) -> bool {
         let mut parts = Parts::default();
         parts.pools(step);
-        let typed: Arc<holdfast_crds::v1beta2::GarageCluster> =
+        let typed: Arc<holdfast_crds::resources::v1beta2::GarageCluster> =
             typed(self.get(Kind::GarageCluster, &self.name).unwrap());
         let status = serde_json::to_value(&typed.status).unwrap();
         parts.recover(&step.recovered, &status);

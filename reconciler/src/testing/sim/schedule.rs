@@ -6,9 +6,9 @@ use super::mutation::Mutation;
 use super::observe::ReadFault;
 use super::rng::Rng;
 use super::world::{LaunchFault, PassFault, World, WriteFault};
-use crate::proof::{Busy, SiteRole};
-use holdfast_crds::conditions::FullyReplicatedReason;
-use holdfast_crds::status::Phase;
+use crate::operations::proof::{Busy, SiteRole};
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::status::Phase;
 
 /// Separates the random stream for rollouts from that of all other events.
 const ROLLOUT_SEED: u64 = 0x726f_6c6c_7300_0000;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_crds::status::Phase;
+use holdfast_crds::reports::status::Phase;
 
 use super::invariants::{self, Broken};
 use super::world::{World, time};
-use crate::proof::{self, Spent};
-use crate::requeue::{ACTIVE, AFTER_ACTION};
+use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
+use crate::operations::proof::{self, Spent};
 
 /// A proof that takes longer is left where it is.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);

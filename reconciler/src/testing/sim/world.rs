@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::reports::status::{Phase, Redundancy, Time};
 use jiff::Timestamp;
 
 use super::garage::Garage;
@@ -10,8 +10,8 @@ use super::invariants::{self, Broken};
 use super::mutation::Mutation;
 use super::observe::{ReadFault, observe, spare_lists};
 use crate::act::{Action, RepairKind};
-use crate::clock::TOLERANCE;
-use crate::proof::{
+use crate::controller_runtime::clock::TOLERANCE;
+use crate::operations::proof::{
     self, LaunchOutcome, Member, Merged, PodFacts, PreviousCondition, ProofDecision, Settings, Site, SiteRole,
 };
 

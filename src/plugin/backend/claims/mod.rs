@@ -8,8 +8,8 @@ mod sharing_tests;
 use std::fmt::Write as _;
 
 use holdfast_crds::ids::{MemberName, Quoted};
-use holdfast_crds::manifest::to_yaml;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::manifest::to_yaml;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -19,11 +19,14 @@ use crate::backend::disk::New;
 use crate::cluster::{Cluster, Site};
 use crate::helper_pod::{self, await_deletion};
 use crate::restore::Disk;
-use crate::{Failure, code, print, request};
-use holdfast_crds::replace_disk::{METADATA, Selection};
-pub use holdfast_reconciler::replace_disk::backend::claims::kept;
-use holdfast_reconciler::replace_disk::backend::claims::plan::{self, ClaimAction, Found, Mounted};
-use holdfast_reconciler::replace_disk::backend::claims::{Member, fresh, helper};
+use crate::{Failure, print, request};
+use holdfast_crds::operations::replace_disk::{METADATA, Selection};
+pub use holdfast_reconciler::operations::replace_disk::backend::claims::kept;
+use holdfast_reconciler::operations::replace_disk::backend::claims::plan::{
+    self, ClaimAction, Found, Mounted,
+};
+use holdfast_reconciler::operations::replace_disk::backend::claims::{Member, fresh, helper};
+use holdfast_terminal::code;
 
 /// The flags of `replace-claims`.
 pub struct Options {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_reconciler::replace_disk::backend::disk::aside::{Direction, directory, task};
+use holdfast_reconciler::operations::replace_disk::backend::disk::aside::{Direction, directory, task};
 
 use crate::helper_pod::tests::{BOTH, Program};
 

@@ -8,10 +8,10 @@ use std::process::Command;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::replace_disk::{Selection, Swap};
-use holdfast_reconciler::client::ErrorKind;
-use holdfast_reconciler::replace_disk::backend::disk::swap;
-use holdfast_reconciler::replace_disk::helper_pod::{self, Helper};
+use holdfast_crds::operations::replace_disk::{Selection, Swap};
+use holdfast_reconciler::operations::replace_disk::backend::disk::swap;
+use holdfast_reconciler::operations::replace_disk::helper_pod::{self, Helper};
+use holdfast_reconciler::site_requests::ErrorKind;
 use serde_json::{Value, json};
 
 use super::*;
@@ -100,7 +100,7 @@ fn in_a_job(setup: &str, manifest: &str) -> Ran {
     let mounts = container["volumeMounts"].as_array().unwrap();
     for (volume, mount) in pod["volumes"].as_array().unwrap().iter().zip(mounts) {
         assert_eq!(volume["name"], mount["name"]);
-        let word = |path: &Value| holdfast_terminal::shell::quote(path.as_str().unwrap());
+        let word = |path: &Value| holdfast_crds::text::shell::quote(path.as_str().unwrap());
         let (from, to) = (word(&volume["hostPath"]["path"]), word(&mount["mountPath"]));
         let make = if volume["hostPath"]["type"] == "DirectoryOrCreate" { "mkdir -p" } else { ":" };
         writeln!(start, "{make} node{from}; mkdir -p container{to}; mount --rbind node{from} container{to}")
@@ -114,7 +114,7 @@ fn in_a_job(setup: &str, manifest: &str) -> Ran {
         );
         return on_a_node(setup, &start, &container["command"][2].as_str().unwrap().replace("$$", "$"));
     };
-    let program = holdfast_terminal::shell::quote(std::env::current_exe().unwrap().to_str().unwrap());
+    let program = holdfast_crds::text::shell::quote(std::env::current_exe().unwrap().to_str().unwrap());
     write!(
         start,
         r#"touch container/program; mount --bind {program} container/program

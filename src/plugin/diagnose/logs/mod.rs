@@ -11,9 +11,9 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_crds::gateways::Gateway;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::operations::gateways::Gateway;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt as _;
 use kube::api::LogParams;
@@ -22,7 +22,8 @@ pub(super) use self::reader::{Line, Reader};
 use super::members::GARAGE;
 use crate::backend::is_pod_of;
 use crate::cluster::{Cluster, OPERATOR};
-use crate::{Failure, code, request};
+use crate::{Failure, request};
+use holdfast_terminal::code;
 
 /// The arguments of `logs`.
 #[derive(Debug, Args)]

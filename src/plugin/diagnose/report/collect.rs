@@ -17,7 +17,7 @@ use crate::Failure;
 use crate::cluster::{Cluster, Resource};
 use crate::diagnose::logs::{self, Reader};
 use crate::freshness::Checker;
-use crate::style::Style;
+use holdfast_terminal::style::Style;
 
 /// Objects or logs that are read at once.
 pub(super) const CONCURRENCY: usize = 8;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use holdfast_crds::manifest::to_yaml;
+use holdfast_crds::text::manifest::to_yaml;
 use jiff::Timestamp;
 
 use self::collect::Collected;

@@ -4,7 +4,7 @@
 
 use holdfast_crds::names::annotation::{cluster, node, volume, workload};
 use holdfast_crds::names::{PREFIX, buckets};
-use holdfast_crds::start::CHECK_DISKS;
+use holdfast_crds::storage::start::CHECK_DISKS;
 use holdfast_reconciler::site::render::engine::CHOOSE_ENGINE;
 use holdfast_reconciler::site::render::pod::POSTPONE_LIFECYCLE;
 use serde_json::{Map, Value};

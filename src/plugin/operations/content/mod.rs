@@ -1,20 +1,20 @@
 //! The members' disks and the proof of content: its request, its verdict, and what is said before a working disk is wiped.
 
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::health::MemberHealth;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::node::{GarageNode, PartitionStatus};
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
-pub use holdfast_reconciler::client::content::*;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::health::MemberHealth;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::{GarageNode, PartitionStatus};
+use holdfast_crds::resources::v1beta2::GarageCluster;
+pub use holdfast_reconciler::site_requests::content::*;
 use holdfast_terminal::disks::{self, Disks, Finding, Space};
 use jiff::Timestamp;
 
 use crate::cluster::Site;
 use crate::report::Report;
-use crate::style::Style;
 use crate::verdict::condition;
+use holdfast_terminal::style::Style;
 
 /// The disks of a site's storage nodes. `nodes` are its GarageNodes.
 pub fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
@@ -74,7 +74,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use holdfast_crds::names::annotation::cluster as key;
-    use holdfast_reconciler::client::ErrorKind;
+    use holdfast_reconciler::site_requests::ErrorKind;
 
     use super::*;
     use crate::report::tests::{cluster, id, member};

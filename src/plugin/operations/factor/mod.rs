@@ -1,21 +1,23 @@
 //! `raise-factor`: requests a higher replication factor, or rolls that back, and the verdict of `wait --for factor`.
 
-use holdfast_crds::claims::{group_size, is_manual};
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::factor::{FactorPhase, FactorRequest, fit};
 use holdfast_crds::names::annotation::cluster::RAISE_FACTOR;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal;
-use holdfast_crds::units::count;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::{FactorPhase, FactorRequest, fit};
+use holdfast_crds::operations::removal;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::{group_size, is_manual};
+use holdfast_crds::text::units::count;
 use serde_json::{Value, json};
 
 use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
 use crate::operands::OfSite;
 use crate::verdict::{self, Verdict, condition, not_yet, words};
-use crate::{Failure, code, print, report, request, wait, writers};
+use crate::{Failure, print, report, request, wait};
+use holdfast_reconciler::site_requests::writers;
+use holdfast_terminal::code;
 
 /// The command line.
 #[derive(Debug, clap::Args)]

@@ -11,7 +11,7 @@ mod text;
 
 use std::time::Duration;
 
-use holdfast_crds::units::Quantity;
+use holdfast_crds::text::units::Quantity;
 
 pub use self::next::verdict;
 pub use self::run::run;

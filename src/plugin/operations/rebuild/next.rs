@@ -1,15 +1,16 @@
 //! What a command that follows a rebuild does next, and the verdict of `wait --for rebuild`. Pure functions.
 
-use holdfast_crds::conditions::{ConditionType, RebuildReason as Reason};
-use holdfast_crds::replace_disk::Record;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::replace_disk::Record;
+use holdfast_crds::reports::conditions::{ConditionType, RebuildReason as Reason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::Failure;
 use crate::cli::Goal;
 use crate::cluster::Site;
-use crate::replace_disk::intent;
+use crate::operations::replace_disk::intent;
 use crate::verdict::{self, Verdict, condition, not_yet, words};
-use crate::{Failure, code};
+use holdfast_terminal::code;
 
 const UNSEEN: &str = "the operator has not seen the request yet";
 

@@ -1,21 +1,23 @@
 //! What an invocation of `rebuild` asks for, and the write that requests it. Pure functions.
 
-use holdfast_crds::claims::group_size;
-use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_PAUSED, REBUILD_RESUMED, REPLACE_DISK};
-use holdfast_crds::rebuild::check::{self, Target};
-use holdfast_crds::replace_disk::Step;
-use holdfast_crds::units::Quantity;
-use holdfast_crds::v1beta2::GarageCluster;
-use holdfast_reconciler::client;
+use holdfast_crds::operations::rebuild::check::{self, Target};
+use holdfast_crds::operations::replace_disk::Step;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::group_size;
+use holdfast_crds::text::manifest::to_yaml;
+use holdfast_crds::text::units::Quantity;
+use holdfast_reconciler::site_requests;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::Arguments;
+use crate::Failure;
 use crate::cluster::Site;
-use crate::replace_disk::intent as turn;
+use crate::operations::replace_disk::intent as turn;
 use crate::request::{self, Also, Change, Plan};
-use crate::{Failure, code, writers};
+use holdfast_reconciler::site_requests::writers;
+use holdfast_terminal::code;
 
 /// What an invocation does before the first turn.
 #[derive(Debug)]
@@ -162,9 +164,9 @@ fn resumed_turn(site: &Site, token: &str) -> Result<Option<Also>, Failure> {
 }
 
 /// `--pause`.
-pub fn pause(site: &Site) -> Result<Plan, client::Error> {
+pub fn pause(site: &Site) -> Result<Plan, site_requests::Error> {
     if site.cluster.rebuild_token().is_none() {
-        return Err(client::Error::nothing(format!("{} has no rebuild to pause", site.name())));
+        return Err(site_requests::Error::nothing(format!("{} has no rebuild to pause", site.name())));
     }
     let (means, then) = (
         "the rebuild pauses before the next member; a member whose turn has begun is finished first"

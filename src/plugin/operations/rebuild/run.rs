@@ -1,14 +1,14 @@
 //! Makes the request, and follows the rebuild until it ends.
 
-use holdfast_crds::claims::Volume;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::rebuild::wanted_volumes;
-use holdfast_crds::replace_disk::{METADATA, Record, Selection, Step, Swap};
-use holdfast_crds::v1beta2::GarageCluster;
-use holdfast_reconciler::replace_disk::backend::claims::supply::Supply;
-use holdfast_reconciler::replace_disk::backend::claims::{Member, kept};
-use holdfast_reconciler::replace_disk::backend::permissions;
-use holdfast_reconciler::replace_disk::next::Consent;
+use holdfast_crds::operations::rebuild::wanted_volumes;
+use holdfast_crds::operations::replace_disk::{METADATA, Record, Selection, Step, Swap};
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::claims::Volume;
+use holdfast_reconciler::operations::replace_disk::backend::claims::supply::Supply;
+use holdfast_reconciler::operations::replace_disk::backend::claims::{Member, kept};
+use holdfast_reconciler::operations::replace_disk::backend::permissions;
+use holdfast_reconciler::operations::replace_disk::next::Consent;
 use jiff::Timestamp;
 
 use super::next::{Next, next};
@@ -16,9 +16,10 @@ use super::request::{self, Intent};
 use super::{Arguments, text};
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
-use crate::replace_disk::{Flow, Follower, Input, expiry, now};
+use crate::operations::replace_disk::{Flow, Follower, Input, expiry, now};
 use crate::request::Mode;
-use crate::{Failure, backend, code, print};
+use crate::{Failure, backend, print};
+use holdfast_terminal::code;
 
 /// How often the request is tried on a site that keeps changing.
 const ATTEMPTS: u32 = 5;

@@ -1,19 +1,20 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use clap::Parser as _;
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_PAUSED};
+use holdfast_crds::storage::claims::Volumes;
 use serde_json::{Value, from_value, json};
 
 use super::next::{Next, next};
 use super::request::{Intent, intent};
 use super::verdict;
+use crate::Failure;
 use crate::cli::{Cli, Command};
 use crate::cluster::Site;
 use crate::report::tests::{cluster, id, member};
 use crate::verdict::Verdict;
-use crate::{Failure, code};
-use holdfast_reconciler::replace_disk::backend::claims::supply::Supply;
+use holdfast_reconciler::operations::replace_disk::backend::claims::supply::Supply;
+use holdfast_terminal::code;
 
 const TIME: &str = "2026-01-02T03:00:00Z";
 const TOKEN: &str = "kubectl-1767322800";

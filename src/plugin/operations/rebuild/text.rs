@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::claims::Volume;
-use holdfast_crds::units::count;
+use holdfast_crds::storage::claims::Volume;
+use holdfast_crds::text::units::count;
 
 use super::request::Intent;
 use crate::backend::claims::kept;

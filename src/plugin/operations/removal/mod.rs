@@ -1,10 +1,10 @@
 //! `remove` and `wait --for removal`. The request is an annotation of the member's GarageNode, which the webhook validates.
 
-use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::{self, RemovalPhase};
-use holdfast_crds::requests::RemovalRequestKind;
+use holdfast_crds::operations::removal::{self, RemovalPhase};
+use holdfast_crds::operations::requests::RemovalRequestKind;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::resources::node::GarageNode;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -13,7 +13,8 @@ use crate::cluster::{Cluster, Site};
 use crate::operands::OfMember;
 use crate::request::{self, Mode, Plan, find};
 use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
-use crate::{Failure, code, print, wait};
+use crate::{Failure, print, wait};
+use holdfast_terminal::code;
 
 /// The arguments of `remove`.
 #[derive(Debug, clap::Args)]

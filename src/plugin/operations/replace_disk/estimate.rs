@@ -1,14 +1,14 @@
 //! How long the rest of a replacement takes, apart from copying data and manual work. Pure.
 
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::Time;
-use holdfast_crds::units::decimal_size;
-use holdfast_reconciler::proof::Timings;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::text::units::decimal_size;
+use holdfast_reconciler::operations::proof::Timings;
 
 use crate::cluster::Site;
 use crate::request::running_proof;
-use crate::style::span;
-use holdfast_crds::replace_disk::{Record, Step};
+use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_terminal::style::span;
 
 /// Seconds for a step that is not a proof.
 const SHORT_STEP: i64 = 30;

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::conditions::{ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::replace_disk::{Question, Record, Step};
-use holdfast_crds::status::Time;
-use holdfast_reconciler::replace_disk::backend::claims::kept;
-use holdfast_reconciler::replace_disk::next::{self, Consent};
-use holdfast_reconciler::replace_disk::text::{DETAIL, reason_of};
-use holdfast_reconciler::replace_disk::{Action, Work, case, decide};
+use holdfast_crds::operations::replace_disk::{Question, Record, Step};
+use holdfast_crds::reports::conditions::{ConditionType, ReplaceDiskReason as Reason};
+use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::operations::replace_disk::backend::claims::kept;
+use holdfast_reconciler::operations::replace_disk::next::{self, Consent};
+use holdfast_reconciler::operations::replace_disk::text::{DETAIL, reason_of};
+use holdfast_reconciler::operations::replace_disk::{Action, Work, case, decide};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use tokio::time::{Instant, sleep, timeout};
@@ -19,11 +19,12 @@ use tokio::time::{Instant, sleep, timeout};
 use super::intent;
 use super::question::{self, Input};
 use super::view::View;
+use crate::Failure;
 use crate::cluster::{Cluster, Site};
-use crate::machines::Machine;
-use crate::notice::Reason as Notice;
 use crate::verdict::{self, condition};
-use crate::{Failure, code};
+use holdfast_reconciler::site_requests::machines::Machine;
+use holdfast_reconciler::site_requests::notice::Reason as Notice;
+use holdfast_terminal::code;
 
 pub const POLL: Duration = Duration::from_secs(2);
 /// How long a problem must last before the command ends. Several that need attention also pass, such as a Garage that is slow to answer.

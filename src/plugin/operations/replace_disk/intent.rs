@@ -1,21 +1,23 @@
 //! What an invocation of `replace-disk` means, and the write that requests it. Pure functions.
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::replace_disk::{DiskRequest, Question, Record, Selection, Step};
-use holdfast_crds::status::Time;
-use holdfast_reconciler::replace_disk::begin;
-use holdfast_reconciler::replace_disk::case::{self, Fault};
-use holdfast_reconciler::replace_disk::next::Consent;
+use holdfast_crds::operations::replace_disk::{DiskRequest, Question, Record, Selection, Step};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::text::manifest::to_yaml;
+use holdfast_reconciler::operations::replace_disk::begin;
+use holdfast_reconciler::operations::replace_disk::case::{self, Fault};
+use holdfast_reconciler::operations::replace_disk::next::Consent;
 use serde_json::json;
 
 use super::{Arguments, text};
+use crate::Failure;
 use crate::cluster::Site;
-use crate::machines::Machine;
 use crate::request::{self, Also, Change, Plan};
-use crate::{Failure, code, writers};
+use holdfast_reconciler::site_requests::machines::Machine;
+use holdfast_reconciler::site_requests::writers;
+use holdfast_terminal::code;
 
 /// For this many seconds, the same command repeats the result of a finished replacement instead of beginning another.
 const DAY: i64 = 24 * 3600;

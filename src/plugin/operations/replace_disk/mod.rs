@@ -1,7 +1,7 @@
 //! `replace-disk`: requests the replacement of a member's disks, and follows the operator as it takes the steps.
 //!
 //! [`intent`] works out the request; it is pure. [`run`] shows the plan and asks, and [`follow`] watches. The plan and its checks are
-//! the operator's own, from `holdfast_reconciler::replace_disk`.
+//! the operator's own, from `holdfast_reconciler::operations::replace_disk`.
 
 mod estimate;
 mod follow;
@@ -15,10 +15,10 @@ mod view;
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::replace_disk::{Record, Selection, Step};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::replace_disk::{Record, Selection, Step};
+use holdfast_crds::reports::conditions::{ConditionType, ReplaceDiskReason as Reason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 use serde::Serialize;
 

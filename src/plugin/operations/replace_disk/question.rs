@@ -2,8 +2,8 @@
 
 use std::io::{BufRead as _, IsTerminal as _};
 
-use holdfast_crds::replace_disk::Question;
-use holdfast_reconciler::replace_disk::next::Consent;
+use holdfast_crds::operations::replace_disk::Question;
+use holdfast_reconciler::operations::replace_disk::next::Consent;
 use tokio::sync::oneshot;
 
 /// Whether a question has been confirmed to this process.

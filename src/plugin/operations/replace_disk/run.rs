@@ -1,14 +1,14 @@
 //! Shows the plan of a replacement, asks for the confirmations, makes the request, and follows it to its end.
 
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::replace_disk::{Question, Record, Step};
-use holdfast_reconciler::replace_disk::backend::{self, Preview};
-use holdfast_reconciler::replace_disk::case::{self, Fault};
-use holdfast_reconciler::replace_disk::next::{self, Consent, Next};
-use holdfast_reconciler::replace_disk::requests;
-use holdfast_reconciler::replace_disk::trial::{self, Trial, Tried};
+use holdfast_crds::operations::replace_disk::{Question, Record, Step};
+use holdfast_crds::text::manifest::to_yaml;
+use holdfast_reconciler::operations::replace_disk::backend::{self, Preview};
+use holdfast_reconciler::operations::replace_disk::case::{self, Fault};
+use holdfast_reconciler::operations::replace_disk::next::{self, Consent, Next};
+use holdfast_reconciler::operations::replace_disk::requests;
+use holdfast_reconciler::operations::replace_disk::trial::{self, Trial, Tried};
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -20,10 +20,11 @@ use super::view::View;
 use super::{Arguments, text};
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
-use crate::machines::Machine;
 use crate::request;
-use crate::style::span;
-use crate::{Failure, code, helper_pod, print};
+use crate::{Failure, helper_pod, print};
+use holdfast_reconciler::site_requests::machines::Machine;
+use holdfast_terminal::code;
+use holdfast_terminal::style::span;
 
 /// How often the request is tried on a site that keeps changing.
 const ATTEMPTS: u32 = 5;
@@ -372,7 +373,10 @@ impl Run<'_> {
             *seen = Followed { record, is_begun: true };
         }
         let record = &seen.record;
-        if !is_over || site.notices.iter().any(crate::notice::Notice::is_stale) && !is_cancelled {
+        if !is_over
+            || site.notices.iter().any(holdfast_reconciler::site_requests::notice::Notice::is_stale)
+                && !is_cancelled
+        {
             return Box::pin(follower.attend(&site, Some(record))).await;
         }
         follower.mark(&site).await;

@@ -6,19 +6,20 @@ mod world;
 
 use clap::Parser as _;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::replace_disk::{Record, Step};
-use holdfast_reconciler::client;
-use holdfast_reconciler::replace_disk::begin;
-use holdfast_reconciler::replace_disk::next::Consent;
+use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_reconciler::operations::replace_disk::begin;
+use holdfast_reconciler::operations::replace_disk::next::Consent;
+use holdfast_reconciler::site_requests;
 use serde_json::{from_value, json};
 
 use self::world::{CLAIMS, POOL, World, at};
 use super::{Arguments, estimate, in_progress, intent, text, verdict};
 use crate::cli::{Cli, Command};
-use crate::machines::Machine;
+use crate::fixtures;
 use crate::report::report;
 use crate::verdict::Verdict;
-use crate::{code, fixtures};
+use holdfast_reconciler::site_requests::machines::Machine;
+use holdfast_terminal::code;
 
 fn arguments(words: &str) -> Arguments {
     let line = format!("kubectl-holdfast replace-disk {words}");

@@ -2,20 +2,20 @@
 
 use std::fmt::Write as _;
 
-use holdfast_crds::explain::Urgency;
-use holdfast_crds::replace_disk::{Record, Step};
-use holdfast_crds::spec::SiteRole;
-use holdfast_crds::status::Time;
-use holdfast_reconciler::replace_disk::backend::disk::aside;
-use holdfast_reconciler::replace_disk::case::Fault;
-pub use holdfast_reconciler::replace_disk::text::position;
-use holdfast_reconciler::replace_disk::text::{subject, title};
+use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec::SiteRole;
+use holdfast_reconciler::operations::replace_disk::backend::disk::aside;
+use holdfast_reconciler::operations::replace_disk::case::Fault;
+pub use holdfast_reconciler::operations::replace_disk::text::position;
+use holdfast_reconciler::operations::replace_disk::text::{subject, title};
 
 use super::estimate;
 use crate::backend::claims::kept;
 use crate::cluster::Site;
-use crate::machines::Machine;
-use crate::style::{Style, span};
+use holdfast_reconciler::site_requests::machines::Machine;
+use holdfast_terminal::style::{Style, span};
 
 /// The case, in a sentence or two.
 pub fn case(record: &Record, fault: Option<Fault>) -> String {
@@ -80,7 +80,7 @@ pub fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> S
         Step::Verify => "add --content",
         _ => "cancel this replacement, and begin it again with --content",
     };
-    crate::content::offer(site, record.identity, how, now) + "\n"
+    crate::operations::content::offer(site, record.identity, how, now) + "\n"
 }
 
 /// The steps as a list, for a terminal.

@@ -1,16 +1,16 @@
 //! Shows the progress of a replacement. A terminal gets one view that is redrawn. A log gets a line when the step changes, when an
 //! administrator must act, and now and then while a step takes long.
 
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 
 use super::{estimate, text};
 use crate::cluster::Site;
-use crate::nodes::node_table;
 use crate::refill::Refill;
 use crate::report::report;
-use crate::screen::Screen;
-use crate::style::span;
-use holdfast_crds::replace_disk::{Record, Step};
+use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_terminal::nodes::node_table;
+use holdfast_terminal::screen::Screen;
+use holdfast_terminal::style::span;
 
 /// The view cuts lines at the edge of the terminal, so a message is broken into lines of at most this many characters.
 const WIDTH: usize = 79;

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use holdfast_alone::access::Flags;
-use holdfast_alone::screen::Screen;
-use holdfast_alone::style::{Style, span};
 use holdfast_alone::{cli, may_stop, replace, status, verify};
-use holdfast_reconciler::proof::Timings;
+use holdfast_reconciler::operations::proof::Timings;
+use holdfast_terminal::screen::Screen;
+use holdfast_terminal::style::{Style, span};
 
 use garages::{Disks, Error, Garage, Garages, RPC_TIMEOUT, TOKEN};
 use objects::Objects;

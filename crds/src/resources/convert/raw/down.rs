@@ -4,11 +4,13 @@ use super::{
     Carried, Members, annotation_text, carried_members, flat_pointer, no_replicas, quoted, some, string, up,
     write_object,
 };
-use crate::convert::fields::{Pointer, Shape, add_words, annotation_pointer, is_flat, remove_words};
-use crate::convert::index::{Entry, FLAT_BITS, Field, Index, Level};
-use crate::convert::metadata::Metadata;
-use crate::convert::scan::Scanner;
-use crate::convert::{
+use crate::resources::convert::fields::{
+    Pointer, Shape, add_words, annotation_pointer, is_flat, remove_words,
+};
+use crate::resources::convert::index::{Entry, FLAT_BITS, Field, Index, Level};
+use crate::resources::convert::metadata::Metadata;
+use crate::resources::convert::scan::Scanner;
+use crate::resources::convert::{
     CARRIED_ANNOTATION, GATEWAY_ANNOTATION, GATEWAY_WORD, MARKER_ANNOTATION, POOLS_ANNOTATION, POOLS_WORD,
     Version,
 };

@@ -6,15 +6,15 @@ use super::{
     Carried, Members, annotation_text, carried_members, flat_pointer, no_replicas, quoted, some, string,
     type_name, write_object,
 };
-use crate::convert::fields::{Pointer, Shape, remove_words, storage_pointer};
-use crate::convert::index::{Entry, FLAT_BITS, Field, Index, Level, read_tier, unescape};
-use crate::convert::metadata::Metadata;
-use crate::convert::scan::{ScanError, Scanner};
-use crate::convert::{
+use crate::ids::Quoted;
+use crate::resources::convert::fields::{Pointer, Shape, remove_words, storage_pointer};
+use crate::resources::convert::index::{Entry, FLAT_BITS, Field, Index, Level, read_tier, unescape};
+use crate::resources::convert::metadata::Metadata;
+use crate::resources::convert::scan::{ScanError, Scanner};
+use crate::resources::convert::{
     CARRIED_ANNOTATION, GATEWAY_ANNOTATION, GATEWAY_WORD, MARKER_ANNOTATION, POOLS_ANNOTATION, POOLS_WORD,
     Problem, Version,
 };
-use crate::ids::Quoted;
 
 /// The content of the conversion annotations of a v1beta1 object.
 #[derive(Default)]

@@ -1,9 +1,9 @@
 //! The first reconciles of a site that garage-operator 0.7.5 created.
 
-use holdfast_crds::conditions::OF_THE_FULL_OPERATOR;
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::names::label;
 use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FINALIZER};
+use holdfast_crds::reports::conditions::OF_THE_FULL_OPERATOR;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Changes that admission refuses, applied while the webhook was down.
 
-use holdfast_crds::conditions::{Condition, DisruptionReason};
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::reports::conditions::{Condition, DisruptionReason};
 use rstest::rstest;
 use serde_json::json;
 
@@ -105,7 +105,7 @@ fn a_claim_that_is_deleted_under_a_running_member_stops_rollouts_and_disruptions
     });
     assert!(world.plan().rolling.unwrap().refused.unwrap().contains("of volume kn-2 to Retain"));
     let allowed = Condition::yes(DisruptionReason::AllCaughtUp, String::new());
-    assert!(!crate::disruption::with_obstacle(allowed, world.plan().obstacle.as_ref()).is_true());
+    assert!(!crate::operations::disruption::with_obstacle(allowed, world.plan().obstacle.as_ref()).is_true());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The default for metadata snapshots, on claims and in a pool.
 
-use holdfast_crds::snapshots::NONE_TAKEN;
+use holdfast_crds::reports::snapshots::NONE_TAKEN;
 use serde_json::{Value, json};
 
 use super::{FIRST, NODES, edit, objects, reported};

@@ -16,12 +16,12 @@ use kube::runtime::reflector::ObjectRef;
 use serde_json::{Value, json};
 
 use super::super::{Error, Metrics, Settings, Shared, reconcile_one};
-use crate::caches::Index;
-use crate::caches::ended::Ended;
+use crate::controller_runtime::lease::Leadership;
 use crate::controllers::Context;
-use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::site;
+use crate::site_objects::caches::Index;
+use crate::site_objects::caches::ended::Ended;
 use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
 use crate::testing::fixtures::node;
 

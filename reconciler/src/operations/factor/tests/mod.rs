@@ -2,13 +2,13 @@
 
 mod world;
 
-use holdfast_crds::conditions::FactorReason as Reason;
-use holdfast_crds::factor::FactorPhase as Phase;
+use holdfast_crds::operations::factor::FactorPhase as Phase;
+use holdfast_crds::reports::conditions::FactorReason as Reason;
 
 use self::world::{World, id, role};
 use crate::act::{Action, RepairKind};
 use crate::observe::{Role, StagedChange, WorkerState, ZoneRedundancy};
-use crate::rollout::Space;
+use crate::operations::rollout::Space;
 
 type Fault = fn(&mut World);
 
@@ -92,7 +92,9 @@ fn each_unmet_precondition_is_named_and_stops_nothing() {
     for (fault, reason, words) in cases {
         // The same fault before the proof, and at the last moment before the members stop.
         for mut world in [Box::new(World::new(1, 3, 1, 3)), Box::new(at(Phase::Snapshotting))] {
-            world.copies.insert("run-0".to_owned(), crate::rollout::Copied::Made { at: world.now });
+            world
+                .copies
+                .insert("run-0".to_owned(), crate::operations::rollout::Copied::Made { at: world.now });
             fault(&mut world);
             let first = world.after(1);
             assert!(world.record().phase < Phase::Restarting && first.actions.is_empty(), "{words}");
@@ -124,7 +126,7 @@ fn the_members_stop_only_after_a_new_proof_and_a_snapshot_of_each() {
         let (run, node) = world.after(1).copy.unwrap();
         assert_eq!(node, id(n));
         // The operator restarts, and only the record knows of the earlier snapshot.
-        world.copies = [(run, crate::rollout::Copied::Made { at: world.now })].into();
+        world.copies = [(run, crate::operations::rollout::Copied::Made { at: world.now })].into();
     }
     assert!(world.says(1).1.contains("m2 needs a metadata snapshot, but 5 MB of free space are missing"));
     world.proof.valid_since = None;

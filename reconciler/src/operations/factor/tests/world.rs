@@ -3,22 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use holdfast_crds::factor::{FactorChange, FactorPhase as Phase};
 use holdfast_crds::ids::{LayoutVersion, MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::RAISE_FACTOR;
-use holdfast_crds::status::Time;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::factor::{FactorChange, FactorPhase as Phase};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde_json::json;
 
 use crate::act::{Action, Kind, Target};
-use crate::factor::facts::{Facts, Member, Proof};
-use crate::factor::{Decision, step};
 use crate::observe::{
     Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters,
     NodeState, NotObserved, Partition, PeerView, Role, TableSizes, Worker, WorkerState, ZoneRedundancy,
 };
-use crate::proof::Timings;
-use crate::rollout::{Copied, Pending, Space};
+use crate::operations::factor::facts::{Facts, Member, Proof};
+use crate::operations::factor::{Decision, step};
+use crate::operations::proof::Timings;
+use crate::operations::rollout::{Copied, Pending, Space};
 use crate::site::Incarnation;
 use crate::site::members::member::Process;
 use crate::testing::fixtures::node;
@@ -74,7 +74,7 @@ fn member(n: usize) -> Member {
         role: Ok(role("of the spec")),
         snapshot: Some(snapshot),
         node: Some(format!("kn-{n}")),
-        disk_check: holdfast_crds::start::Report::default(),
+        disk_check: holdfast_crds::storage::start::Report::default(),
     }
 }
 

@@ -2,15 +2,15 @@
 
 mod site;
 
-use holdfast_crds::conditions::{DisruptionReason, GatewayReason as Reason};
-use holdfast_crds::gateways::State;
+use holdfast_crds::operations::gateways::State;
+use holdfast_crds::reports::conditions::{DisruptionReason, GatewayReason as Reason};
 use serde_json::json;
 
 use self::site::Site;
 use super::layout::{self, Next};
 use crate::act::{Action, Kind};
-use crate::disruption::{Machine, majority};
 use crate::garage::{Role, StagedChange, Tracker};
+use crate::operations::disruption::{Machine, majority};
 use crate::testing::sim::pools::{NAME, id};
 
 #[test]

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::GatewayReason;
-use holdfast_crds::gateways::State;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::gateways::State;
+use holdfast_crds::reports::conditions::GatewayReason;
+use holdfast_crds::reports::status::Time;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -14,10 +14,11 @@ use super::super::{Answers, Decision, Facts, OwnView, Runs, Storage, step};
 use crate::act::Kind;
 use crate::garage::{Layout, NodeState};
 use crate::observe::{Observation, PeerView};
-use crate::rollout::NamedPod;
+use crate::operations::conflicts;
+use crate::operations::rollout::NamedPod;
 use crate::site::members::identity;
 use crate::testing::sim::pools::{self, NAME, NAMESPACE, World, id};
-use crate::{backend, conflicts, site};
+use crate::{backend, site};
 
 pub struct Site {
     pub world: World,
@@ -178,7 +179,7 @@ impl Site {
             open: &conflicts::activities(&view.cluster, view),
             paused: None,
             requests: &[],
-            timings: &crate::proof::Timings::default(),
+            timings: &crate::operations::proof::Timings::default(),
             now: Time::new(now),
         };
         step(&facts, &[])

@@ -1,7 +1,7 @@
 //! Decides whether the member's process has exited. A deleted Pod object does not prove that.
 
-use holdfast_crds::conditions::OutOfServiceReason as Reason;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::reports::status::NodeLocalService;
 
 use super::{Condition, HoldFacts, MemberPod};
 use crate::backend::{LiveState, Machine};

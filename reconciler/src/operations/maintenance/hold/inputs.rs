@@ -1,11 +1,11 @@
 //! What a hold decides from.
 
 use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId};
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
 
 use super::Others;
 use crate::backend::{self, LiveState, Words};
-use crate::maintenance::Check;
+use crate::operations::maintenance::Check;
 
 /// The inputs of a hold. All of them come from one reconcile.
 #[derive(Debug, Clone)]

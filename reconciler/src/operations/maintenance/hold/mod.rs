@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{self, OutOfServiceReason as Reason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
-use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, Time};
+use holdfast_crds::reports::conditions::{self, OutOfServiceReason as Reason};
+use holdfast_crds::reports::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, Time};
 
 use crate::act::{Action, Kind, Target};
 use crate::backend::Switch;
 pub use crate::compat::hold_inputs::{Facts, Judged, NodeFacts, PairPod, Request, no_node, step};
-use crate::maintenance::Check;
+use crate::operations::maintenance::Check;
 
 mod cordon;
 mod end;

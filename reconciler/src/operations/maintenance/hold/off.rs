@@ -1,7 +1,7 @@
 //! A member that is stopping or stopped, and when its disk may be touched.
 
-use holdfast_crds::conditions::OutOfServiceReason as Reason;
-use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
+use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase};
 
 use super::end::{NEXT_STEPS, doubt, unconfirmed};
 use super::restore::release;

@@ -1,7 +1,7 @@
 //! Decides whether the other members have everything that was written while this one was serving. A write that one of
 //! them missed is on only two disks, and one of those is this member's.
 
-use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase, Time};
 
 use super::HoldFacts;
 

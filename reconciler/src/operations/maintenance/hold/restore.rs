@@ -1,9 +1,9 @@
 //! The release of a hold: the member returns with the same identity or a different one.
 
-use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
-use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
+use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase};
 
 use super::end::forget;
 use super::{

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use holdfast_crds::conditions::ConditionStatus;
+use holdfast_crds::reports::conditions::ConditionStatus;
 use rstest::rstest;
 
 use super::*;

@@ -1,9 +1,9 @@
 //! Holds a member that is itself broken. No proof of the site can complete with it, so it is stopped on an exact
 //! acknowledgement and only the other members are checked. The contents of its disk are then unknown.
 
-use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::reports::status::NodeLocalService;
 
 use super::{Condition, HoldFacts, cordon};
 

@@ -4,15 +4,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase};
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::reports::status::{NodeLocalService, Replacement, ServicePhase as Phase};
 
 use super::{Condition, Facts, RefillStep, preconditions, reappeared};
 use crate::act::Action;
+use crate::controller_runtime::requeue::AT_ONCE;
 use crate::observe::Core;
 use crate::observe::evaluate::{self, MissedHow};
-use crate::requeue::AT_ONCE;
 use crate::site::runtime::layout::unsettled;
 
 /// A skip that has had no effect is repeated after this many seconds.

@@ -2,16 +2,16 @@
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
-use holdfast_crds::placement;
-use holdfast_crds::requests::ReplaceRequest;
-use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::operations::requests::ReplaceRequest;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::storage::placement;
 use kube::ResourceExt as _;
 
 use super::{Check, Facts, NewProcess, Pins, Successor, Waits};
 use crate::backend::{self, LiveObjects, SiteState, Succession};
-use crate::conflicts;
-use crate::maintenance::member::{self, Input};
 use crate::observe::{KubernetesView, evaluate};
+use crate::operations::conflicts;
+use crate::operations::maintenance::member::{self, Input};
 use crate::site::members::member::Member;
 
 /// Reads the inputs of a member's replacement. `allowed` is admission's verdict on the current requests.

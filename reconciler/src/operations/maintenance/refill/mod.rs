@@ -13,18 +13,20 @@ pub mod swap;
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::{self, IdentityReplacedReason as Reason};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
-use holdfast_crds::requests::ReplaceRequest;
-use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, ServicePhase as Phase, Time};
+use holdfast_crds::operations::requests::ReplaceRequest;
+use holdfast_crds::reports::conditions::{self, IdentityReplacedReason as Reason};
+use holdfast_crds::reports::status::{
+    NodeLocalService, Replacement, ServiceOperation, ServicePhase as Phase, Time,
+};
 
 use crate::act::{Action, Peer};
 pub use crate::backend::{Pins, Write};
 pub use crate::compat::hold_inputs::Judged;
-use crate::maintenance::Check;
+use crate::controller_runtime::requeue::{ACTIVE, AT_ONCE};
 use crate::observe::{GarageView, Role};
-use crate::requeue::{ACTIVE, AT_ONCE};
+use crate::operations::maintenance::Check;
 
 #[cfg(test)]
 mod tests;
@@ -295,7 +297,7 @@ fn is_about(maintenance: &NodeLocalService, member: &MemberName) -> bool {
 fn begin(member: &MemberName, now: Time) -> NodeLocalService {
     NodeLocalService {
         operation: ServiceOperation::ReplaceIdentity,
-        ..crate::maintenance::hold::begin(member, now)
+        ..crate::operations::maintenance::hold::begin(member, now)
     }
 }
 

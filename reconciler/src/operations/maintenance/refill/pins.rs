@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase};
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::reports::status::{NodeLocalService, Replacement, ServicePhase as Phase};
 
 use super::{Condition, Facts, Pins, RefillStep, Write, completed};
 use crate::observe::Core;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::tag;
-use holdfast_crds::status::Replacement;
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::reports::status::Replacement;
 
 use super::{Facts, Successor, Waits};
 use crate::act::is_exactly_staged;

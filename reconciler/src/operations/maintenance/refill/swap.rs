@@ -2,9 +2,9 @@
 //!
 //! It runs the operator's preconditions and steps, and ends where the operator would begin to update its records.
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase, Time};
+use holdfast_crds::reports::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::reports::status::{NodeLocalService, Replacement, ServicePhase as Phase, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{Facts, NewProcess, Successor, Waits, apply, begin, preconditions};

@@ -1,10 +1,10 @@
 //! What is particular to the hold of a member on claims.
 
-use holdfast_crds::conditions::ConditionType::{NodeLocalIdentityReplaced, NodeLocalOutOfService};
 use holdfast_crds::names::annotation::cluster::{
     ACKNOWLEDGE_UNVERIFIED, ALLOW_START, OUT_OF_SERVICE, REPLACE_IDENTITY, SHARE_NODE,
 };
-use holdfast_crds::status::ServicePhase as Phase;
+use holdfast_crds::reports::conditions::ConditionType::{NodeLocalIdentityReplaced, NodeLocalOutOfService};
+use holdfast_crds::reports::status::ServicePhase as Phase;
 use serde_json::json;
 
 use super::world::{Backend, SERVICED, World, old};
@@ -272,7 +272,7 @@ fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
     world.turn_to(Phase::Completed);
     let list =
         world.kube.get(Kind::ConfigMap, "site-a-disk-check").unwrap()["data"]["list.json"].as_str().unwrap();
-    let list: holdfast_crds::start::List = serde_json::from_str(list).unwrap();
+    let list: holdfast_crds::storage::start::List = serde_json::from_str(list).unwrap();
     assert_eq!((list.retired, list.allowed.len()), ([old()].into(), 0));
 }
 

@@ -2,10 +2,10 @@
 
 use std::sync::OnceLock;
 
-use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::crd;
-use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
-use holdfast_crds::status::ServicePhase;
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::reports::status::ServicePhase;
+use holdfast_crds::resources::crd;
 use rstest::rstest;
 use serde_json::Value;
 

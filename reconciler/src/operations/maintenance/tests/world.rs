@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use holdfast_crds::conditions::FullyReplicatedReason;
-use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
-use holdfast_crds::status::{Redundancy, Verification};
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::databases::DatabaseRecord;
+use holdfast_crds::reports::status::{Redundancy, Verification};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
@@ -16,11 +16,12 @@ use crate::act::Kind;
 use crate::backend::LiveObjects;
 use crate::node_names::Places;
 use crate::observe::Observation;
+use crate::operations::proof;
+use crate::site;
 use crate::site::tests::world::{NAME, World as Kube, id};
 use crate::status::{Parts, plan as plan_status};
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
-use crate::{proof, site};
 
 /// The machine that is serviced, and the two that stay.
 pub const SERVICED: &str = "kn-3";

@@ -1,6 +1,6 @@
 //! A proof never deletes blocks whose metadata may be lost.
 
-use holdfast_crds::databases::{DatabaseRecord, LossSign};
+use holdfast_crds::reports::databases::{DatabaseRecord, LossSign};
 
 use super::*;
 use crate::observe::{GarageView, Partition, Role};

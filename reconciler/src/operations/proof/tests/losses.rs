@@ -119,12 +119,12 @@ fn nothing_is_true_before_every_node_has_listed_its_blocks_in_error() {
         let mut view = observe(&mut w.garage.clone(), true, ReadFault::None);
         let now = time(w.garage.now);
         let evaluated = |view: &GarageView| {
-            let step = crate::proof::step(&w.site, view, w.stored.as_ref(), now, &w.settings);
+            let step = crate::operations::proof::step(&w.site, view, w.stored.as_ref(), now, &w.settings);
             (step.redundancy.unwrap().verification.unwrap().phase, step.condition.unwrap().message)
         };
         if evaluated(&view).0 == Phase::Verified {
             assert!(
-                crate::proof::needs_block_errors(w.stored.as_ref(), now, &w.settings),
+                crate::operations::proof::needs_block_errors(w.stored.as_ref(), now, &w.settings),
                 "then they are asked"
             );
             spare_lists(&mut view);

@@ -18,9 +18,9 @@ mod without;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_crds::status::{
+use holdfast_crds::reports::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
+use holdfast_crds::reports::status::{
     DeferReason, Evidence, NodeStage, Phase, Redundancy, Scope, Trigger, Verification,
 };
 

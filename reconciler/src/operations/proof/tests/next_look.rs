@@ -29,7 +29,12 @@ fn a_turn_that_waits_for_something_else_requests_no_early_reconciles() {
             let previous = w.stored.clone();
             w.run(seconds, seconds).unwrap();
             let now = time(w.garage.now);
-            crate::proof::next_look(previous.as_ref(), w.stored.as_ref(), now, &w.settings.timings)
+            crate::operations::proof::next_look(
+                previous.as_ref(),
+                w.stored.as_ref(),
+                now,
+                &w.settings.timings,
+            )
         };
         let is_there = |w: &World| v(w).evidence.as_ref().and_then(|e| e.node_stage) == Some(stage);
         assert!((0..1000).any(|_| asked(&mut w, 5).is_some() && is_there(&w)), "{stage:?}");

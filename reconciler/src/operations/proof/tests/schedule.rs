@@ -1,7 +1,7 @@
 //! Proofs that start by a schedule or after an outage.
 
-use holdfast_crds::schedule::Plan;
-use holdfast_crds::status::{Schedule, Time};
+use holdfast_crds::operations::schedule::Plan;
+use holdfast_crds::reports::status::{Schedule, Time};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

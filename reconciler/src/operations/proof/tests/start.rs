@@ -318,7 +318,7 @@ fn a_site_that_another_operator_proved_is_a_baseline_and_starts_nothing() {
     w.site.on_topology_change = true;
     let launched = w.launched;
     let layout = observe(&mut w.garage, false, ReadFault::None).core.unwrap().layout;
-    let theirs = crate::proof::topology::of_the_full_operator(&layout);
+    let theirs = crate::operations::proof::topology::of_the_full_operator(&layout);
     let verification = w.stored.as_mut().unwrap().verification.as_mut().unwrap();
     verification.topology_hash = Some(theirs.clone());
     verification.evidence = None;

@@ -1,6 +1,6 @@
 //! A removal from its request to its end, with each precondition broken and each write failing.
 
-use holdfast_crds::databases::DatabaseState;
+use holdfast_crds::reports::databases::DatabaseState;
 use rstest::rstest;
 
 use super::super::*;

@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::world::{facts, is_write, waiting};
-use crate::proof::{Busy, SiteRole};
+use crate::operations::proof::{Busy, SiteRole};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::rng::Rng;
 use crate::testing::sim::world::time;

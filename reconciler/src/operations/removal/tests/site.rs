@@ -1,17 +1,17 @@
 //! Removals together with the objects of a site.
 
-use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::names::annotation::node::DRAIN;
-use holdfast_crds::status::{Redundancy, Verification};
+use holdfast_crds::reports::conditions::FullyReplicatedReason;
+use holdfast_crds::reports::status::{Redundancy, Verification};
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::super::*;
 use super::world::at;
 use crate::act::Kind;
-use crate::maintenance::Input;
+use crate::operations::maintenance::Input;
+use crate::operations::{conflicts, proof, proof_input};
 use crate::testing::sim::pools::{NAME, World, id};
-use crate::{conflicts, proof, proof_input};
 
 const FOURTH: &str = "site-a-node-local-fast-kn-4";
 

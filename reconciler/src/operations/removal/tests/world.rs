@@ -1,11 +1,11 @@
 //! A site of four nodes whose layout travels by gossip, with a member that hands over its data slowly.
 
-use holdfast_crds::removal::fit::Disk;
+use holdfast_crds::operations::removal::fit::Disk;
 
 use super::super::*;
 use crate::act::{Kind, Target};
 use crate::observe::{Database, Role, TableSizes, Worker, WorkerState};
-use crate::proof::REPAIRED_TABLES;
+use crate::operations::proof::REPAIRED_TABLES;
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 

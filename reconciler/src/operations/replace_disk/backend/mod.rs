@@ -5,8 +5,8 @@ pub mod disk;
 
 use holdfast_crds::ids::MemberRef;
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_IMAGE;
-use holdfast_crds::replace_disk::{Record, Step, Swap, VolumeOfClaim};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::{Record, Step, Swap, VolumeOfClaim};
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
@@ -15,9 +15,9 @@ use self::disk::aside;
 use super::helper_pod::Helper;
 use super::next::Next;
 use super::{Action, check};
-use crate::client::api::Permission;
-use crate::client::machines::Machine;
-use crate::client::{Api, Error, Site};
+use crate::site_requests::api::Permission;
+use crate::site_requests::machines::Machine;
+use crate::site_requests::{Api, Error, Site};
 
 /// The state of a member's disks.
 #[derive(Debug, Clone)]

@@ -1,8 +1,8 @@
 //! The tasks as shell scripts, for a shell on a Node and for an image other than the operator's (H49).
 
-use holdfast_crds::shell::quote;
+use holdfast_crds::text::shell::quote;
 
-use crate::replace_disk::helper_pod::task::{Aside, Restore, Step, Task};
+use crate::operations::replace_disk::helper_pod::task::{Aside, Restore, Step, Task};
 
 const STEPS: &str = include_str!("steps.sh");
 const ASIDE: &str = include_str!("aside.sh");

@@ -1,12 +1,12 @@
 //! H49: what the Pods that work on a member's disks have in common. They fit wherever the member's own Pod does.
 
-use holdfast_crds::start::{CHECK_DISKS, TASK_FORMAT};
+use holdfast_crds::storage::start::{CHECK_DISKS, TASK_FORMAT};
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use serde_json::{Value, json};
 
 use super::{DEADLINE_SECONDS, script};
-use crate::client::Error;
-use crate::replace_disk::helper_pod::task::{COMMAND, Task};
+use crate::operations::replace_disk::helper_pod::task::{COMMAND, Task};
+use crate::site_requests::Error;
 
 /// The name of the container.
 pub const CONTAINER: &str = "disk";

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 
-use crate::replace_disk::helper_pod::task::REFUSAL;
+use crate::operations::replace_disk::helper_pod::task::REFUSAL;
 
 /// The reasons for which a container waits during an ordinary start.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];

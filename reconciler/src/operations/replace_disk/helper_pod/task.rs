@@ -1,7 +1,7 @@
 //! What a Pod is asked to do on the disks of a stopped member (H49).
 //!
 //! Its image can be of another release than the program that asks. A change that an older image would not understand needs another
-//! [`holdfast_crds::start::TASK_FORMAT`].
+//! [`holdfast_crds::storage::start::TASK_FORMAT`].
 #![allow(missing_docs, reason = "the fields are described with their variants")]
 
 use holdfast_crds::ids::NodeId;

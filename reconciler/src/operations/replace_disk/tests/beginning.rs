@@ -53,7 +53,7 @@ fn nothing_begins_beside_another_member_that_is_down_or_on_a_site_that_needs_eve
     for name in [CLAIMS, POOL] {
         let refusal = World::new(name).with_down(2).plan("--unverified").unwrap_err();
         assert!(
-            refusal.kind == crate::client::ErrorKind::Refused
+            refusal.kind == crate::site_requests::ErrorKind::Refused
                 && refusal.what.contains("3 has the failed disk"),
             "{refusal:?}"
         );
@@ -68,8 +68,8 @@ fn nothing_begins_beside_another_member_that_is_down_or_on_a_site_that_needs_eve
 
 #[test]
 fn an_old_volume_that_may_have_the_only_copy_is_no_success_without_its_replacement_record() {
-    use crate::client::Inventory;
-    use crate::replace_disk::backend::claims::kept;
+    use crate::operations::replace_disk::backend::claims::kept;
+    use crate::site_requests::Inventory;
 
     let volume = |member: &str, one_copy: bool| {
         let record = json!({"site": "objects/site-a", "member": member, "claim": "data-n2-0", "claimUid": "c-1", "replacedAt": at(1), "oneCopy": one_copy});
@@ -81,7 +81,7 @@ fn an_old_volume_that_may_have_the_only_copy_is_no_success_without_its_replaceme
     let succeeds = |name, volumes| {
         let mut site = World::new(name).verified(30).site();
         site.volumes = volumes;
-        crate::replace_disk::next::has_succeeded(&site, &World::new(name).plan("").unwrap())
+        crate::operations::replace_disk::next::has_succeeded(&site, &World::new(name).plan("").unwrap())
     };
     assert!(succeeds(CLAIMS, volume(CLAIMS, false)));
     assert!(succeeds(CLAIMS, volume("n1", true)));
@@ -141,8 +141,8 @@ fn a_cancellation_undoes_only_what_its_own_hold_covers() {
 
 #[test]
 fn new_volumes_wait_for_the_node_of_their_member_and_otherwise_avoid_those_of_the_others() {
-    use crate::replace_disk::backend::claims::fresh::nodes;
-    use crate::replace_disk::backend::claims::helper::Nodes;
+    use crate::operations::replace_disk::backend::claims::fresh::nodes;
+    use crate::operations::replace_disk::backend::claims::helper::Nodes;
     let world = World::new(CLAIMS).replacing("", Step::NewDisks);
     let (site, record) = (world.site(), world.record());
     for machine in [Machine::Ready, Machine::Down] {

@@ -1,7 +1,7 @@
 //! `content`.
 
 use super::*;
-use crate::replace_disk::next::Next;
+use crate::operations::replace_disk::next::Next;
 
 impl World {
     /// A replacement that began with `content`.

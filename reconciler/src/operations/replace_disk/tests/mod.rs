@@ -9,12 +9,12 @@ mod turn;
 mod world;
 
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::replace_disk::Step;
+use holdfast_crds::operations::replace_disk::Step;
 use serde_json::{Value, from_value, json};
 
 use self::world::{CLAIMS, POOL, World, at};
 use super::begin;
 use super::next::Consent;
-use crate::client::machines::Machine;
-use crate::client::{self, Error};
+use crate::site_requests::machines::Machine;
+use crate::site_requests::{self, Error};
 use crate::testing::fixtures::objects::{self as fixtures, id};

@@ -1,11 +1,11 @@
 //! Q3 and H47: requests and confirmations that are repeated, reverted or left over.
 
-use holdfast_crds::conditions::ReplaceDiskReason as Reason;
-use holdfast_crds::replace_disk::{Question, Record};
+use holdfast_crds::operations::replace_disk::{Question, Record};
+use holdfast_crds::reports::conditions::ReplaceDiskReason as Reason;
 
 use super::*;
-use crate::replace_disk::next::{Next, answer};
-use crate::replace_disk::standing::{Standing, standing};
+use crate::operations::replace_disk::next::{Next, answer};
+use crate::operations::replace_disk::standing::{Standing, standing};
 
 impl World {
     /// The site once the record follows the request.

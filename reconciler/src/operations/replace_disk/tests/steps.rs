@@ -1,12 +1,12 @@
 //! The next action at each step.
 
-use holdfast_crds::conditions::OutOfServiceReason;
-use holdfast_crds::replace_disk::Question;
+use holdfast_crds::operations::replace_disk::Question;
+use holdfast_crds::reports::conditions::OutOfServiceReason;
 
 use super::*;
-use crate::replace_disk::Action;
-use crate::replace_disk::backend::Disks;
-use crate::replace_disk::next::{Facts, Next, next};
+use crate::operations::replace_disk::Action;
+use crate::operations::replace_disk::backend::Disks;
+use crate::operations::replace_disk::next::{Facts, Next, next};
 
 pub(super) const NONE: Consent = Consent { unverified: false, node_is_off: false, swapped: false };
 const ALL: Consent = Consent { unverified: true, node_is_off: true, swapped: true };
@@ -163,8 +163,8 @@ fn an_earlier_proof_does_not_answer_the_request() {
 fn the_hold_waits_for_another_site_whose_proof_is_older_than_a_day() {
     let federated = |minute| {
         let mut world = World::new(CLAIMS).replacing("", Step::Verify).verified(15);
-        let mut federation = holdfast_crds::federation::Federation::default();
-        federation.others.push(holdfast_crds::federation::SiteReport::default());
+        let mut federation = holdfast_crds::operations::federation::Federation::default();
+        federation.others.push(holdfast_crds::operations::federation::SiteReport::default());
         federation.others[0].verified_at = Some(at(minute));
         world.status["federation"] = json!(federation);
         world.with_condition("FederationVerified", "True", "AllSitesVerified")

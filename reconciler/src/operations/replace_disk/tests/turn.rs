@@ -1,10 +1,10 @@
 //! The beginning of a member's turn in a rolling rebuild.
 
-use holdfast_crds::rebuild::Turn;
+use holdfast_crds::operations::rebuild::Turn;
 
 use super::*;
-use crate::replace_disk::next::Next;
-use crate::replace_disk::turn::{self, Due};
+use crate::operations::replace_disk::next::Next;
+use crate::operations::replace_disk::turn::{self, Due};
 
 /// A site whose rebuild `one` offers the turn of its second member.
 fn offered(mut world: World) -> World {

@@ -4,14 +4,14 @@
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::names::label;
-use holdfast_crds::replace_disk::{DiskRequest, Record, Step};
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::reports::status::Time;
 use serde_json::{Value, from_value, json};
 
-use super::client::machines::Machine;
-use super::client::request::Plan;
-use super::client::{Error, Site};
 use super::fixtures::{cluster, id, member, node, pod};
+use super::site_requests::machines::Machine;
+use super::site_requests::request::Plan;
+use super::site_requests::{Error, Site};
 use super::{Consent, begin};
 
 pub const CLAIMS: &str = "n2";
@@ -47,7 +47,7 @@ impl World {
     }
 
     pub fn member(&self) -> MemberName {
-        self.name.parse::<holdfast_crds::requests::HoldRequest>().unwrap().0
+        self.name.parse::<holdfast_crds::operations::requests::HoldRequest>().unwrap().0
     }
 
     pub fn site(&self) -> Site {

@@ -1,4 +1,4 @@
-use holdfast_crds::requests::RestartRequest;
+use holdfast_crds::operations::requests::RestartRequest;
 
 use super::{Reason, Site, asked, at, member};
 

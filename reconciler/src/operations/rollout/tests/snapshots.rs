@@ -1,11 +1,11 @@
 //! Snapshots before another Garage version.
 
-use holdfast_crds::conditions::RolloutReason as Reason;
+use holdfast_crds::reports::conditions::RolloutReason as Reason;
 use rstest::rstest;
 
 use super::{Phase, Site, at, ends, member};
 use crate::garage::{Error, Silence, Snapshot};
-use crate::rollout::{Copied, Pending, RolloutDecision, Space};
+use crate::operations::rollout::{Copied, Pending, RolloutDecision, Space};
 
 const IMAGE: &str = "dxflrs/garage:v2.6.0";
 const HOUR: i64 = 3600;

@@ -1,12 +1,12 @@
 //! What the operator publishes for the check of the disks, and what it does with the reports.
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::cluster::{ACCEPT_METADATA_LOSS, ALLOW_START};
-use holdfast_crds::start::List;
+use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::start::List;
 use jiff::SignedDuration;
 
 use super::*;
-use crate::proof_input::for_proof;
+use crate::operations::proof_input::for_proof;
 
 const LIST: &str = "site-a-disk-check";
 const CHECK: &str = "holdfast-check-disks";

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::node::Refill;
-use holdfast_crds::spec::RefillSpeed;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::Refill;
+use holdfast_crds::resources::spec::RefillSpeed;
 
 use super::{Backlog, Checks, Clients, Policy, advance, begin};
 use crate::observe::{GarageView, Requests};

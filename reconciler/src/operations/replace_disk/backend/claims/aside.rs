@@ -1,15 +1,15 @@
 //! H31: deletes the claims of a stopped member, and keeps their volumes. Pure.
 
-use holdfast_crds::replace_disk::Selection;
-use holdfast_crds::status::Time;
+use holdfast_crds::operations::replace_disk::Selection;
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 
 use super::plan::{self, ClaimAction, Found, Mounted};
 use super::{Member, kept};
-use crate::client::{Error, Site};
-use crate::replace_disk::Action;
-use crate::replace_disk::next::{Next, deletion};
+use crate::operations::replace_disk::Action;
+use crate::operations::replace_disk::next::{Next, deletion};
+use crate::site_requests::{Error, Site};
 
 /// The next change; `None` once no selected claim has an old volume. `since` is when the member was stopped.
 pub(super) fn next(

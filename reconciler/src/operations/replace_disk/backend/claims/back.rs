@@ -1,15 +1,15 @@
 //! H48: gives a member that is still held its old volumes back, when its replacement is cancelled. Pure.
 
-use holdfast_crds::replace_disk::{Selection, VolumeOfClaim};
-use holdfast_crds::status::Time;
-use holdfast_crds::units::amount;
+use holdfast_crds::operations::replace_disk::{Selection, VolumeOfClaim};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::text::units::amount;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 
 use super::{Member, aside, fresh, kept, plan};
-use crate::client::Site;
-use crate::replace_disk::Action;
-use crate::replace_disk::next::Next;
+use crate::operations::replace_disk::Action;
+use crate::operations::replace_disk::next::Next;
+use crate::site_requests::Site;
 
 /// The next change; `None` once each claim has its old volume. The error says why that is impossible.
 pub(super) fn next(

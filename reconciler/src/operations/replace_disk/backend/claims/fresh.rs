@@ -1,22 +1,22 @@
 //! The new claims of `replace-disk`. They are created and checked while the member is still held (H46).
 
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::placement::occupied_nodes;
-use holdfast_crds::replace_disk::{Record, Selection, Step, Swap};
-use holdfast_crds::status::Time;
-use holdfast_crds::units::amount;
+use holdfast_crds::operations::replace_disk::{Record, Selection, Step, Swap};
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::placement::occupied_nodes;
+use holdfast_crds::text::units::amount;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt as _;
 
 use super::helper::Nodes;
 use super::{Member, aside, back, kept, plan, storage};
-use crate::admission::Freed;
-use crate::client::machines::Machine;
-use crate::client::{Api, Error, Site};
-use crate::replace_disk::backend::{Disks, Preview};
-use crate::replace_disk::next::Next;
+use crate::controller_runtime::admission::Freed;
+use crate::operations::replace_disk::backend::{Disks, Preview};
+use crate::operations::replace_disk::next::Next;
+use crate::site_requests::machines::Machine;
+use crate::site_requests::{Api, Error, Site};
 
 pub(crate) fn preview(
     site: &Site,

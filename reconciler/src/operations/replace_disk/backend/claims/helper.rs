@@ -6,11 +6,11 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::plan::Mounted;
-use crate::replace_disk::backend::disk::{self, New};
-use crate::replace_disk::helper_pod::spec::copy;
-use crate::replace_disk::helper_pod::{DEADLINE_SECONDS, Helper, assign};
-use holdfast_crds::replace_disk::METADATA;
-use holdfast_crds::replace_disk::Swap;
+use crate::operations::replace_disk::backend::disk::{self, New};
+use crate::operations::replace_disk::helper_pod::spec::copy;
+use crate::operations::replace_disk::helper_pod::{DEADLINE_SECONDS, Helper, assign};
+use holdfast_crds::operations::replace_disk::METADATA;
+use holdfast_crds::operations::replace_disk::Swap;
 
 const MOUNT_PATH: &str = "/metadata";
 

@@ -1,11 +1,11 @@
 //! H32: the volumes that a replacement has kept, and when they may be deleted.
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{annotation, label};
-use holdfast_crds::replace_disk::KeptRecord;
-use holdfast_crds::spec::ConsistencyMode;
-use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::operations::replace_disk::KeptRecord;
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason};
+use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_crds::resources::spec::ConsistencyMode;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use serde::Serialize;
@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use super::plan::bound_claim;
 pub use super::storage::is_on_a_host;
 use super::storage::{self, Shared};
-use crate::client::machines::has_other_identity;
-use crate::client::pending::{is_hold_requested, pending, proof_is_pending};
-use crate::client::{Inventory, Site};
+use crate::site_requests::machines::has_other_identity;
+use crate::site_requests::pending::{is_hold_requested, pending, proof_is_pending};
+use crate::site_requests::{Inventory, Site};
 
 pub(crate) const RETAIN: &str = "Retain";
 /// For how long an old disk is needed if [`has_one_copy`] was true when its member stopped.

@@ -1,16 +1,16 @@
 //! Reads the workload and the claims of a member on claims.
 
-use holdfast_crds::claims::{Volume, Volumes};
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::replace_disk::{METADATA, Selection};
+use holdfast_crds::operations::replace_disk::{METADATA, Selection};
+use holdfast_crds::storage::claims::{Volume, Volumes};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
 use super::kept;
 use super::plan::{self, Found, Mounted, Stopped};
-use crate::client::{Api, Error, Site};
-use crate::replace_disk::Action;
+use crate::operations::replace_disk::Action;
+use crate::site_requests::{Api, Error, Site};
 
 /// A member on claims, as the API server has it now.
 #[derive(Debug, Clone)]

@@ -1,18 +1,18 @@
 //! H30 and H31: whether a member's claims may be replaced, and the steps for each claim. Pure functions.
 
-use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::{MemberName, Quoted};
-use holdfast_crds::replace_disk::is_storage;
-use holdfast_crds::status::{ServicePhase, Time};
+use holdfast_crds::operations::replace_disk::is_storage;
+use holdfast_crds::reports::conditions::OutOfServiceReason;
+use holdfast_crds::reports::status::{ServicePhase, Time};
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec};
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 
-use crate::client::Error;
-use crate::client::Site;
-use crate::client::pending::is_hold_requested;
+use crate::site_requests::Error;
+use crate::site_requests::Site;
+use crate::site_requests::pending::is_hold_requested;
 
 /// A claim that a member's StatefulSet mounts.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! U9: whether the new claims of a rebuilt member can get volumes. It would stay stopped until they do. Pure functions.
 
-use holdfast_crds::claims::{ClaimSpec, Volume, Volumes};
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::units::amount;
+use holdfast_crds::storage::claims::{ClaimSpec, Volume, Volumes};
+use holdfast_crds::text::units::amount;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt as _;

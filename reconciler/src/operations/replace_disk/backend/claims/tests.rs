@@ -1,10 +1,10 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::Time;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use serde_json::{Value, from_value, json};
@@ -12,13 +12,13 @@ use serde_json::{Value, from_value, json};
 use super::kept::{self, State};
 use super::plan::{self, ClaimAction, Found, Mounted, Stopped};
 use super::{back, fresh, helper};
-use crate::client::machines::Machines;
-use crate::client::notice::{Notice, Reason};
-use crate::client::request;
-use crate::client::{Inventory, Site};
+use crate::site_requests::machines::Machines;
+use crate::site_requests::notice::{Notice, Reason};
+use crate::site_requests::request;
+use crate::site_requests::{Inventory, Site};
 use crate::testing::fixtures::objects::{cluster, id};
 use crate::testing::fixtures::objects::{node, pod, status};
-use holdfast_crds::replace_disk::{KeptRecord, Selection, Swap};
+use holdfast_crds::operations::replace_disk::{KeptRecord, Selection, Swap};
 
 const MEMBER: &str = "site-a-storage-1";
 
@@ -287,12 +287,13 @@ fn the_pod_that_edits_the_metadata_runs_as_garage_and_is_no_member() {
     let spec = helper::spec(
         &workload(0),
         "metadata-site-a-storage-1-0",
-        crate::replace_disk::backend::disk::New::Data,
+        crate::operations::replace_disk::backend::disk::New::Data,
         "busybox",
     );
     assert_eq!(spec["securityContext"]["runAsUser"], 1000);
     assert_eq!(spec["containers"][0]["securityContext"]["allowPrivilegeEscalation"], false);
-    let labels = crate::replace_disk::helper_pod::spec::pod("p", &spec).unwrap().metadata.labels.unwrap();
+    let labels =
+        crate::operations::replace_disk::helper_pod::spec::pod("p", &spec).unwrap().metadata.labels.unwrap();
     assert!(!labels.keys().any(|key| key.contains("garage")), "{labels:?}");
 }
 

@@ -1,13 +1,13 @@
 //! U10: gives a pool member an empty metadata directory without a physical swap. The old files move into a subdirectory.
 
-use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::storage::claims::METADATA_MOUNT;
 use serde_json::{Value, json};
 
-use crate::client::Error;
-use crate::client::Site;
-use crate::replace_disk::helper_pod::task::{Aside, Task};
-use crate::replace_disk::helper_pod::{self, Helper};
+use crate::operations::replace_disk::helper_pod::task::{Aside, Task};
+use crate::operations::replace_disk::helper_pod::{self, Helper};
+use crate::site_requests::Error;
+use crate::site_requests::Site;
 
 /// Where the files move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Value, json};
 
 use super::work::Work;
-use crate::replace_disk::helper_pod::task::Task;
-use crate::replace_disk::helper_pod::{self, Helper};
+use crate::operations::replace_disk::helper_pod::task::Task;
+use crate::operations::replace_disk::helper_pod::{self, Helper};
 
 /// Where the container sees the Node's root directory, to tell the system's file systems from a mounted disk.
 const NODE_ROOT: &str = "/.node";

@@ -5,12 +5,12 @@ mod job;
 pub mod swap;
 mod work;
 
-use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{MemberName, Quoted};
-use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
-use holdfast_crds::status::{NodeLocalService, ServicePhase};
-use holdfast_crds::v1beta2::NodeLocalPool;
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::resources::v1beta2::NodeLocalPool;
+use holdfast_crds::storage::claims::METADATA_MOUNT;
+use holdfast_crds::text::manifest::to_yaml;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
@@ -18,11 +18,11 @@ use serde_json::{Value, json};
 use self::work::Work;
 pub use self::work::{on_metadata, require_unused};
 use super::Disk;
-use crate::client::Error;
-use crate::client::pending::is_hold_requested;
-use crate::client::request;
-use crate::client::{Api, Site};
-use crate::replace_disk::helper_pod::{self, Helper};
+use crate::operations::replace_disk::helper_pod::{self, Helper};
+use crate::site_requests::Error;
+use crate::site_requests::pending::is_hold_requested;
+use crate::site_requests::request;
+use crate::site_requests::{Api, Site};
 
 /// What is new on the member's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

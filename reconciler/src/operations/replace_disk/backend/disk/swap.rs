@@ -2,20 +2,20 @@
 
 use holdfast_crds::ids::Quoted;
 use holdfast_crds::names::{DiskLayout, clean_path};
-use holdfast_crds::shell::quote;
-use holdfast_crds::v1beta2::NodeLocalPool;
+use holdfast_crds::resources::v1beta2::NodeLocalPool;
+use holdfast_crds::text::shell::quote;
 use serde_json::{Value, json};
 
 use super::work::Work;
 use super::{New, check_directories, declared_disks, id, is_out, job};
-use crate::client::Error;
-use crate::client::Site;
-use crate::client::machines::Machine;
-use crate::replace_disk::backend::{Disks, Preview};
-use crate::replace_disk::helper_pod;
-use crate::replace_disk::helper_pod::Helper;
-use holdfast_crds::replace_disk::Swap;
-use holdfast_crds::replace_disk::{METADATA, Selection};
+use crate::operations::replace_disk::backend::{Disks, Preview};
+use crate::operations::replace_disk::helper_pod;
+use crate::operations::replace_disk::helper_pod::Helper;
+use crate::site_requests::Error;
+use crate::site_requests::Site;
+use crate::site_requests::machines::Machine;
+use holdfast_crds::operations::replace_disk::Swap;
+use holdfast_crds::operations::replace_disk::{METADATA, Selection};
 
 /// Each directory on the Node, with the name that `--new` has for it. Data paths are numbered as in the spec.
 fn directories(pool: &NodeLocalPool, layout: &DiskLayout) -> Vec<(String, String)> {

@@ -1,11 +1,11 @@
 //! H20: the steps that prepare a member's directories. Every check comes before the first change.
 
 use holdfast_crds::names::{DiskLayout, clean_path};
-use holdfast_crds::v1beta2::{HostPathType, NodeLocalPool};
+use holdfast_crds::resources::v1beta2::{HostPathType, NodeLocalPool};
 
 use super::New;
-use crate::replace_disk::helper_pod::script;
-use crate::replace_disk::helper_pod::task::{Step, Task};
+use crate::operations::replace_disk::helper_pod::script;
+use crate::operations::replace_disk::helper_pod::task::{Step, Task};
 
 /// What is to be done on a member's directories.
 pub struct Work {

@@ -1,13 +1,13 @@
 //! H41: makes advice ready to run. It chooses the next step for the kind of member, and fills the site and the member into commands
 //! such as `kubectl holdfast replace CLUSTER MEMBER`.
 
-use holdfast_crds::conditions::{ConditionType, PoolsReason, RemovalReason};
-use holdfast_crds::explain::Explanation;
 use holdfast_crds::ids::{MemberName, is_named_in};
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::Removal;
-use holdfast_crds::status::NodeLocalService;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::removal::Removal;
+use holdfast_crds::reports::conditions::{ConditionType, PoolsReason, RemovalReason};
+use holdfast_crds::reports::explain::Explanation;
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 

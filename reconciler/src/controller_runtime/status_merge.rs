@@ -1,6 +1,6 @@
 //! Merges a new status into the stored one: which fields are kept or removed, and each condition's transition time.
 
-use holdfast_crds::conditions::{Condition, cut_message};
+use holdfast_crds::reports::conditions::{Condition, cut_message};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 

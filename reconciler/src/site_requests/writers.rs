@@ -1,7 +1,7 @@
 //! Finds the field manager that set a request on a GarageCluster, from its `managedFields`.
 
 use holdfast_crds::names::{FIELD_MANAGER, HAND_FIELD_MANAGER, is_taken_over_by_flux};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 
 /// The field manager that applies an annotation from a manifest, and would restore it after a manual removal.

@@ -1,15 +1,15 @@
 //! Decides whether the outcome of a request is reached. Pure functions of a site's objects.
 
-use holdfast_crds::conditions::{ConditionType, OutOfServiceReason, PoolsReason};
-use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::requests::ReplaceRequest;
-use holdfast_crds::status::{NodeLocalService, ServicePhase};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::requests::ReplaceRequest;
+use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason, PoolsReason};
+use holdfast_crds::reports::explain::{Urgency, explain};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::Site;
 use super::pending::proof_is_pending;
-use holdfast_crds::conditions::FederationVerifiedReason;
+use holdfast_crds::reports::conditions::FederationVerifiedReason;
 
 /// The normal ends of a hold without a proof, and of a release with a new metadata disk.
 const EXPECTED: [OutOfServiceReason; 2] =

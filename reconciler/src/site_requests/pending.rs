@@ -1,10 +1,10 @@
 //! Pending requests: annotations that the operator has not yet reflected in the status.
 
-use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::requests::{HoldRequest, ReplaceRequest, RequestKind};
-use holdfast_crds::status::{NodeLocalService, ServicePhase};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::requests::{HoldRequest, ReplaceRequest, RequestKind};
+use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
+use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Serialize;
 
 /// A request that the operator has not processed yet.

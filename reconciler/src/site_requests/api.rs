@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use holdfast_crds::names::label;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::request::{Plan, patch};
 use super::{Error, Site};
-use crate::admission::{self, Freed};
+use crate::controller_runtime::admission::{self, Freed};
 
 /// A verb, a core resource, and whether that is in a namespace.
 pub type Permission = (&'static str, &'static str, bool);
@@ -255,7 +255,7 @@ mod tests {
     use kube::core::Status;
 
     use super::*;
-    use crate::client::ErrorKind;
+    use crate::site_requests::ErrorKind;
 
     fn failure_for(code: u16, message: &str, name: &str) -> Error {
         let status = Status { code, message: message.to_owned(), ..Status::default() };
@@ -303,11 +303,11 @@ mod tests {
             "admission webhook \"x\" denied the request: V6 (one hold\n at a time)",
             "site-a",
         );
-        assert_eq!(refused.kind, crate::client::ErrorKind::Refused);
+        assert_eq!(refused.kind, crate::site_requests::ErrorKind::Refused);
         assert!(!refused.what.contains('\n'));
         assert_eq!(
             failure_for(403, "garageclusters is forbidden", "site-a").kind,
-            crate::client::ErrorKind::Failed
+            crate::site_requests::ErrorKind::Failed
         );
         assert!(failure_for(409, "conflict", "site-a").what.contains("run it again"));
     }

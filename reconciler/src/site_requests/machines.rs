@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use crate::observe::kubernetes::ready_condition;
 use crate::site::members::identity::incarnation;
-use holdfast_crds::conditions::{ConditionType, NodeReadyReason, PoolsReason};
-use holdfast_crds::disruption::run_hash;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::reports::conditions::{ConditionType, NodeReadyReason, PoolsReason};
+use holdfast_crds::reports::disruption::run_hash;
+use holdfast_crds::reports::status::NodeLocalService;
+use holdfast_crds::resources::node::GarageNode;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
 use super::backend::is_pod_of;
 pub use super::backend::node_of;
-use crate::client::Site;
-use crate::client::notice::{Notice, Reason};
+use crate::site_requests::Site;
+use crate::site_requests::notice::{Notice, Reason};
 
 /// The conditions that, when True, permit stopping a machine or wiping a disk.
 pub const PERMISSIONS: [ConditionType; 3] =

@@ -1,20 +1,20 @@
 //! `hold`, `release`, `replace` and `verify`. Each changes annotations, and is validated against the admission rules before it is
 //! sent.
 
-use holdfast_crds::conditions::{OutOfServiceReason, PoolsReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::requests::{ReplaceRequest, RequestKind};
-use holdfast_crds::status::{NodeLocalService, Verification};
+use holdfast_crds::operations::requests::{ReplaceRequest, RequestKind};
+use holdfast_crds::reports::conditions::{OutOfServiceReason, PoolsReason};
+use holdfast_crds::reports::status::{NodeLocalService, Verification};
+use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Rule, Version};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::client::Error;
-use crate::client::Site;
-use crate::client::pending::is_spent;
-use crate::client::writers;
+use crate::site_requests::Error;
+use crate::site_requests::Site;
+use crate::site_requests::pending::is_spent;
+use crate::site_requests::writers;
 
 /// One annotation to set or remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -447,10 +447,10 @@ mod tests {
     fn an_unknown_member_is_refused_with_those_that_there_are() {
         let failure = hold(&plain(), "kn-9").unwrap_err();
         assert!(failure.what.contains("fast/kn-1, fast/kn-2, fast/kn-3"), "{}", failure.what);
-        assert_eq!(failure.kind, crate::client::ErrorKind::Failed);
+        assert_eq!(failure.kind, crate::site_requests::ErrorKind::Failed);
         assert_eq!(
             hold(&plain(), "site-a").unwrap_err().kind,
-            crate::client::ErrorKind::Usage,
+            crate::site_requests::ErrorKind::Usage,
             "the member was left out"
         );
     }
@@ -495,7 +495,7 @@ mod tests {
         let held = site(&json!({key::OUT_OF_SERVICE: "fast/kn-1"}), &json!({}));
         let failure = replace(&held, "kn-3").unwrap_err();
         assert!(failure.what.starts_with("refused by V2"), "{}", failure.what);
-        assert_eq!(failure.kind, crate::client::ErrorKind::Refused);
+        assert_eq!(failure.kind, crate::site_requests::ErrorKind::Refused);
         assert!(hold(&held, "kn-2").unwrap_err().what.starts_with("refused by V6"));
     }
 
@@ -542,7 +542,7 @@ mod tests {
         );
         let refused = hold(&with_request, "kn-1").unwrap_err();
         assert!(
-            refused.kind == crate::client::ErrorKind::Refused
+            refused.kind == crate::site_requests::ErrorKind::Refused
                 && refused.what.contains("remove the annotation"),
             "{}",
             refused.what
@@ -558,7 +558,7 @@ mod tests {
             patch(&held, &plan),
             json!({"metadata": {"resourceVersion": "7", "annotations": {key::OUT_OF_SERVICE: null}}})
         );
-        assert_eq!(release(&plain()).unwrap_err().kind, crate::client::ErrorKind::Nothing);
+        assert_eq!(release(&plain()).unwrap_err().kind, crate::site_requests::ErrorKind::Nothing);
     }
 
     #[test]
@@ -574,7 +574,7 @@ mod tests {
         let now = "2026-01-02T03:04:05Z".parse().unwrap();
         let refused = verify(&running, false, now).unwrap_err();
         assert!(
-            refused.kind == crate::client::ErrorKind::Nothing && refused.what.contains("--again"),
+            refused.kind == crate::site_requests::ErrorKind::Nothing && refused.what.contains("--again"),
             "{}",
             refused.what
         );

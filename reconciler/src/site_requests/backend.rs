@@ -1,8 +1,8 @@
 //! What a client does differently for each kind of member.
 
-use holdfast_crds::explain::Explanation;
 use holdfast_crds::ids::{MemberName, MemberRef};
 use holdfast_crds::names::label;
+use holdfast_crds::reports::explain::Explanation;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 

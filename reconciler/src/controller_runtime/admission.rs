@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::cut;
-use holdfast_crds::units::amount;
+use holdfast_crds::reports::conditions::cut;
+use holdfast_crds::text::units::amount;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 

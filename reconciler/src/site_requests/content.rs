@@ -1,16 +1,16 @@
 //! The request for a proof of content, and its verdict.
 
-use holdfast_crds::conditions::{ConditionType, ContentReason};
-use holdfast_crds::content::ContentProof;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::content::ContentProof;
+use holdfast_crds::reports::conditions::{ConditionType, ContentReason};
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 
 use super::request::{self, Change, Plan};
 use super::verdict::{self, Verdict, condition, not_yet, words};
 use super::{Error, Site};
-use crate::content::{self, Obstacle};
+use crate::operations::content::{self, Obstacle};
 
 /// Whether the requested proof of content may still succeed. One with a failed scrub cannot.
 pub fn is_running(cluster: &GarageCluster) -> bool {

@@ -1,11 +1,11 @@
 //! The objects of one site, as a client has read them.
 
-use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::node::GarageNode;
-use holdfast_crds::operation::{Activity, Stored};
-use holdfast_crds::status::Verification;
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::operations::operation::{Activity, Stored};
+use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
+use holdfast_crds::reports::status::Verification;
+use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::ObjectMeta;
 

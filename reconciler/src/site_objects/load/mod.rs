@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use holdfast_crds::ids::{KubernetesNodeName, NodeId};
-use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::events::v1::Event;

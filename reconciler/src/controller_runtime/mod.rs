@@ -1,0 +1,10 @@
+//! What any Kubernetes controller needs: leader election, a checked clock, requeue intervals, finalizers, status merges, spans and
+//! the meaning of a dry run. Nothing here knows about Garage.
+
+pub mod admission;
+pub mod clock;
+pub(crate) mod finalizers;
+pub mod lease;
+pub mod requeue;
+pub(crate) mod spans;
+pub(crate) mod status_merge;
