@@ -1,6 +1,7 @@
 //! Reads and changes the files of Garage, in the Pods that run the operator's image.
 //!
-//! The scripts in `src/plugin/helper_pod` do the same tasks in other images. The plugin's tests run each case with both.
+//! The scripts in `reconciler/src/operations/replace_disk/helper_pod` do the same tasks in other images.
+//! The plugin's tests run each case with both.
 
 mod aside;
 mod change;

@@ -42,28 +42,10 @@ pub fn ask(stake: &str) -> Result<(), Failure> {
             "cannot ask for confirmation, because standard input is not a terminal; add --yes, or preview with --dry-run",
         ));
     }
-    eprint!("{stake} Continue? [y/N] ");
-    let _ = std::io::stderr().flush();
-    let mut answer = String::new();
-    let read = std::io::stdin().lock().read_line(&mut answer);
-    if read.is_ok() && is_yes(&answer) {
+    eprint!("{stake} ");
+    if holdfast_terminal::prompt::confirm() == Some(true) {
         Ok(())
     } else {
         Err(Failure::expected(code::ACT, "nothing was changed"))
-    }
-}
-
-fn is_yes(answer: &str) -> bool {
-    matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_yes;
-
-    #[test]
-    fn only_a_yes_is_a_yes() {
-        assert!(is_yes("y\n") && is_yes(" YES \n"));
-        assert!(!is_yes("") && !is_yes("\n") && !is_yes("yup") && !is_yes("n"));
     }
 }

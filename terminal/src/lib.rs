@@ -5,6 +5,7 @@ pub mod code;
 pub mod disks;
 pub mod nodes;
 pub mod progress;
+pub mod prompt;
 pub mod screen;
 pub use holdfast_crds::text::shell;
 pub mod style;

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
+use crate::text::list;
 use crate::text::manifest::Position;
 use crate::text::units::count;
 use crate::validate::Rule;
@@ -245,7 +246,7 @@ impl Outcome {
                     (rules, Some(all)) => (format!("{rules} needs live state: "), all - 1),
                     (_, None) => continue,
                 };
-            let more = if more == 0 { String::new() } else { format!(" and {more} more") };
+            let more = list::others(more + 1);
             let _ = writeln!(out, "{}:{}: unchecked: {}{more}: {rules}{}", u.file, u.at, u.object, u.message);
         }
     }

@@ -1,7 +1,8 @@
-//! Reads and writes text: JSON, manifests, shell words, quantities and versions.
+//! Reads and writes text: JSON, lists, manifests, shell words, quantities and versions.
 
 pub mod json;
 pub mod lenient;
+pub mod list;
 pub mod manifest;
 pub mod shell;
 pub mod units;

@@ -2,6 +2,7 @@
 
 use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::reports::conditions::{Condition, UnownedKeysReason};
+use holdfast_crds::text::list;
 
 use super::directory::{Directory, Link};
 use super::evidence::Ledger;
@@ -38,15 +39,12 @@ pub(crate) fn candidates(cluster: &Name, ledger: &Ledger, directory: &Directory)
 pub(crate) fn condition(keys: &[Unowned]) -> Option<Condition> {
     let reason =
         if keys.first()?.is_retained { UnownedKeysReason::Retained } else { UnownedKeysReason::Unexpected };
-    let each = keys.iter().take(NAMED).map(|Unowned { is_retained, owner, id }| {
+    let each = keys.iter().map(|Unowned { is_retained, owner, id }| {
         format!("{id} ({owner}{})", if *is_retained { ", retained" } else { "" })
     });
-    let more =
-        keys.len().checked_sub(NAMED).filter(|more| *more > 0).map(|more| format!(", and {more} more"));
     let message = format!(
-        "These keys still work, but no GarageKey manages them: {}{}",
-        each.collect::<Vec<_>>().join(", "),
-        more.unwrap_or_default()
+        "These keys still work, but no GarageKey manages them: {}",
+        list::separated(each, NAMED, ", ")
     );
     Some(Condition::yes(reason, message).written())
 }

@@ -12,7 +12,7 @@ use super::Context;
 use crate::buckets::secret::entry;
 use crate::garage;
 use crate::observe::kubernetes::is_of_gateway;
-use crate::observe::kubernetes::started_at;
+use crate::observe::kubernetes::{has_ready_condition, started_at};
 use crate::site_objects::load;
 
 const LIST_DEADLINE: Duration = Duration::from_secs(5);
@@ -59,7 +59,7 @@ pub async fn admin_clients(
     };
     // A gateway may lack keys and buckets, or have deleted ones.
     pods.retain(|pod| !is_of_gateway(&pod.metadata));
-    pods.sort_by_key(|pod| (!is_ready(pod), started_at(pod)));
+    pods.sort_by_key(|pod| (!has_ready_condition(pod), started_at(pod)));
 
     let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
     let names = pods.iter().filter_map(load::admin_token_secret).collect();
@@ -103,11 +103,6 @@ pub(super) fn endpoint_client(
         None => context.http.clone(),
     };
     Ok(garage::Client::at(&http, url, garage::Secret::new(token)))
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 #[cfg(test)]

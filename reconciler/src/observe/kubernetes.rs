@@ -87,3 +87,9 @@ pub(crate) fn container_port(pod: &Pod, name: &str) -> Option<u16> {
     let port = garage.ports.iter().flatten().find(|port| port.name.as_deref() == Some(name))?;
     u16::try_from(port.container_port).ok()
 }
+
+/// Whether the Pod's condition `Ready` is True, which it can still be while the Pod terminates.
+pub fn has_ready_condition(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}

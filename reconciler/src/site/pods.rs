@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, PodTemplateSpec}
 use kube::ResourceExt as _;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
+use crate::observe::kubernetes::has_ready_condition;
 
 /// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
 pub fn target_node(pod: &Pod) -> Option<&str> {
@@ -164,12 +165,7 @@ pub fn was_started(container: &ContainerStatus) -> bool {
 
 /// Whether Kubernetes counts the Pod as ready.
 pub fn is_ready(pod: &Pod) -> bool {
-    pod.metadata.deletion_timestamp.is_none()
-        && pod
-            .status
-            .as_ref()
-            .and_then(|status| status.conditions.as_ref())
-            .is_some_and(|conditions| conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"))
+    pod.metadata.deletion_timestamp.is_none() && has_ready_condition(pod)
 }
 
 /// Environment variable and volume of the admin token, and of the metrics token.

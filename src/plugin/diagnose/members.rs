@@ -5,6 +5,7 @@ use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::names::label;
 use holdfast_crds::operations::rollout::RenewedMember;
 use holdfast_crds::resources::node::GarageNode;
+use holdfast_reconciler::observe::kubernetes::has_ready_condition;
 use holdfast_reconciler::site::members::identity::incarnation;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -68,8 +69,7 @@ fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Opti
         || maintenance.is_some_and(|maintenance| {
             [maintenance.pair(), maintenance.successor()].iter().flatten().any(|it| it == member)
         });
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is_ready = conditions.into_iter().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_ready = has_ready_condition(pod);
     let status = node.status.clone().unwrap_or_default();
     let faults = [
         (is_serviced, "is held or being replaced"),

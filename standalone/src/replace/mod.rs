@@ -462,13 +462,11 @@ impl<'a> Job<'a> {
 
 /// Asks once. The thread that waits for the answer does not keep the process alive after Ctrl-C.
 async fn confirm() -> Result<(), Failure> {
-    eprint!("Continue? [y/N] ");
-    std::io::stderr().flush().map_err(|error| Failure::error(format!("standard error: {error}")))?;
     let (send, answer) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || send.send(std::io::stdin().lines().next()));
+    std::thread::spawn(move || send.send(holdfast_terminal::prompt::confirm()));
     match answer.await {
-        Ok(Some(Ok(line))) if ["y", "yes"].contains(&line.trim().to_lowercase().as_str()) => Ok(()),
-        Ok(Some(Ok(_))) => Err(Failure::with(code::ACT, "not confirmed; the layout was not changed")),
+        Ok(Some(true)) => Ok(()),
+        Ok(Some(false)) => Err(Failure::with(code::ACT, "not confirmed; the layout was not changed")),
         _ => {
             eprintln!();
             Err(Failure::usage(

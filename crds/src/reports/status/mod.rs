@@ -13,7 +13,6 @@ pub use self::redundancy::{
 use crate::ids::{LayoutVersion, MemberName, NodeId};
 pub use crate::reports::cluster_status::GarageClusterStatus;
 
-// Times are whole seconds, RFC 3339: `TimeSeconds` in this module guarantees it.
 /// A point in time in whole seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(Timestamp);

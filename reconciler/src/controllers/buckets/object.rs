@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
 use holdfast_crds::buckets::{GarageKey, Name, Referrer, is_released};
 use holdfast_crds::reports::conditions::{AccessReason, AdoptionReason, Condition, ConditionType};
+use holdfast_crds::text::list;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 use kube::ResourceExt as _;
@@ -189,8 +190,7 @@ async fn reconcile_live<K: Managed>(
 }
 
 pub(super) fn listed(changes: &[String]) -> String {
-    let shown = changes[..changes.len().min(LISTED)].join("; ");
-    if changes.len() > LISTED { format!("{shown}; and {} more", changes.len() - LISTED) } else { shown }
+    list::separated(changes, LISTED, "; ")
 }
 
 impl<K: Managed> Run<'_, K> {

@@ -42,16 +42,9 @@ pub(super) fn next(
     if let Err(why @ Unsettled::VersionsDisagree { .. }) = evaluate::settled(core) {
         return Next::Waits(why.to_string());
     }
-    // The same node for every attempt, because an unanswered call may still run there.
-    let (at, version) = (storage.views.keys().next().copied(), layout.version.next());
+    let at = storage.views.keys().next().copied();
     let apply = |changes: Vec<StagedChange>| {
-        let update = Action::UpdateLayout {
-            at,
-            base: layout.version,
-            changes: changes.clone(),
-            staged: changes.clone(),
-        };
-        Next::Act(vec![update, Action::ApplyLayout { at, version, staged: changes }])
+        Next::Act(Action::change_layout(at, layout.version, changes.clone(), changes))
     };
 
     let is_left_over = |it: &StagedChange| {

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::conditions::{self, FullyReplicatedReason as Reason};
 use holdfast_crds::reports::status::{DeferReason, NodeStage, Phase, Redundancy, Scope};
+use holdfast_crds::text::list;
 use holdfast_crds::text::units::count;
 
 use super::turns::Evaluation;
@@ -185,13 +186,7 @@ fn phase_name(phase: Phase) -> &'static str {
 
 /// At most [`NAMED`] of a list, and how many more there are.
 fn listed(items: impl Iterator<Item = String>) -> String {
-    let all: Vec<String> = items.collect();
-    let more = all.len().saturating_sub(NAMED);
-    let mut out = all.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-    if more > 0 {
-        let _ = write!(out, " and {more} more");
-    }
-    out
+    list::some_of(items, NAMED)
 }
 
 /// The end of a proof that leaves a member out.

@@ -68,13 +68,14 @@ pub(super) fn apply(
     if facts.member.has_clients {
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
-    // Always the same node: a call without an answer may still run there, and two nodes would make the version twice.
     let at = evaluate::storage_nodes(core).find(|other| *other != id);
     let staged = preconditions::change(id);
-    Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with([
-        Action::UpdateLayout { at, base: version, changes: staged.clone(), staged: staged.clone() },
-        Action::ApplyLayout { at, version: version.next(), staged },
-    ]))
+    Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with(Action::change_layout(
+        at,
+        version,
+        staged.clone(),
+        staged,
+    )))
 }
 
 /// D13: a member that restarts with an empty database lets the layout settle, and the others never learn what it had.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::rollout::MemberRollout;
 use holdfast_crds::reports::conditions::{Condition, OldTokenReason, RolloutReason};
+use holdfast_crds::text::list;
 
 use super::{Facts, Pools, RolloutDecision, is_requested};
 
@@ -125,10 +126,5 @@ fn names<'a>(old: impl Iterator<Item = &'a OldToken>) -> Option<String> {
         old.member.as_ref().map_or_else(|| format!("Pod {}", old.pod), MemberName::to_string)
     };
     let all: BTreeSet<String> = old.map(name).collect();
-    let named = all.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    match all.len() {
-        0 => None,
-        1..=NAMED => Some(named),
-        count => Some(format!("{named} and {} more", count - NAMED)),
-    }
+    (!all.is_empty()).then(|| list::some_of(all, NAMED))
 }

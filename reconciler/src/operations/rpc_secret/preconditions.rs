@@ -4,6 +4,7 @@ use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::operations::operation::{Kind, Start};
 use holdfast_crds::operations::removal;
 use holdfast_crds::reports::conditions::{AccessReason, ConditionType, RpcSecretReason as Reason};
+use holdfast_crds::text::list;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
@@ -62,7 +63,7 @@ fn needs_old_secret(key: &GarageKey) -> bool {
 pub(super) fn check_keys(keys: &Result<Keys, String>) -> Result<(), Unmet> {
     let Keys(at_risk) = keys.as_ref().map_err(|why| (Reason::Waiting, why.clone()))?;
     let Some(first) = at_risk.first() else { return Ok(()) };
-    let others = if at_risk.len() > 1 { format!(" and {} more", at_risk.len() - 1) } else { String::new() };
+    let others = list::others(at_risk.len());
     Err((
         Reason::Refused,
         format!(

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
 use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::text::list;
 use jiff::SignedDuration;
 
 use crate::observe::{GarageView, evaluate};
@@ -63,11 +64,7 @@ pub fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
         return Condition::yes(PoolsReason::Converged, message);
     };
     let reason = first.reason;
-    let mut message =
-        problems.iter().take(NAMED).map(|problem| problem.message.as_str()).collect::<Vec<_>>().join("; ");
-    if problems.len() > NAMED {
-        let _ = write!(message, "; and {} more", problems.len() - NAMED);
-    }
+    let message = list::separated(problems.iter().map(|problem| &problem.message), NAMED, "; ");
     match reason {
         PoolsReason::NotObserved => Condition::unknown(reason, message),
         _ => Condition::no(reason, message),

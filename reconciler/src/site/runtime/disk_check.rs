@@ -8,6 +8,7 @@ use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::ALLOW_START;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::start::{LIST_FILE, List};
+use holdfast_crds::text::list;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -130,8 +131,7 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>)
     let (checked, unchecked): (Vec<&Pod>, Vec<&Pod>) =
         running.partition(|pod| pod.spec.as_ref().and_then(disk_check::of).is_some());
     if let Some(pod) = unchecked.first() {
-        let more =
-            if unchecked.len() > 1 { format!(" and {} more", unchecked.len() - 1) } else { String::new() };
+        let more = list::others(unchecked.len());
         let _ = write!(
             condition.message,
             "; the disk check is off in Pod {}{more} until the next restart",

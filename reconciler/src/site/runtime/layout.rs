@@ -253,7 +253,6 @@ pub(crate) fn plan(
         }
     };
 
-    // Use the same node for every attempt, whichever responded in this reconcile: an unanswered call may still run there.
     let own = ours.iter().map(|(_, change)| change.id).filter(|id| is_up(id));
     let at = own.filter(|id| storage.is_empty() || storage.contains(id)).min().or(core.answering);
     let mut staged = core.layout.staged.clone();
@@ -266,15 +265,7 @@ pub(crate) fn plan(
     if let Err(why) = evaluate::gateway_zones_fit(core, &staged, site.factor) {
         return problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, why));
     }
-    if !missing.is_empty() {
-        actions.push(Action::UpdateLayout {
-            at,
-            base: core.layout.version,
-            changes: missing,
-            staged: staged.clone(),
-        });
-    }
-    actions.push(Action::ApplyLayout { at, version: core.layout.version.next(), staged });
+    actions.extend(Action::change_layout(at, core.layout.version, missing, staged));
 }
 
 /// The advice for a storage node whose machine is permanently lost.

@@ -3,19 +3,18 @@
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::reports::status::ServicePhase as Phase;
+use holdfast_crds::text::list;
 
 use super::{Condition, HoldFacts, is_idle};
 
 /// "Node a" or "Nodes a, b", with the verb that follows it; `None` if no other member's Node is cordoned.
 fn nodes(facts: &HoldFacts) -> Option<(String, &'static str)> {
     const NAMED: usize = 4;
-    let names: Vec<&str> = facts.cordoned.iter().take(NAMED).map(KubernetesNodeName::as_str).collect();
-    let names = names.join(", ");
+    let names = list::some_of(&facts.cordoned, NAMED);
     match facts.cordoned.len() {
         0 => None,
         1 => Some((format!("Node {names}"), "is")),
-        2..=NAMED => Some((format!("Nodes {names}"), "are")),
-        all => Some((format!("Nodes {names} and {} more", all - NAMED), "are")),
+        _ => Some((format!("Nodes {names}"), "are")),
     }
 }
 

@@ -188,17 +188,9 @@ fn not_applied(
         return step_with(&next, reported);
     }
     let mut step = step_with(maintenance, reported);
-    // Every attempt goes to the same node, because an unanswered call may still run there. One node creates a version only once,
-    // while two that have not synchronized would create it twice.
     let own = facts.garage.viewers(evaluate::storage_nodes(core));
     let at = own.into_iter().find(|id| *id != intent.old_node_id).or(Some(ready.new));
-    step.actions.push(Action::UpdateLayout {
-        at,
-        base,
-        changes: ready.changes.clone(),
-        staged: ready.changes.clone(),
-    });
-    step.actions.push(Action::ApplyLayout { at, version: base.next(), staged: ready.changes });
+    step.actions.extend(Action::change_layout(at, base, ready.changes.clone(), ready.changes));
     step
 }
 
