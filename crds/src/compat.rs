@@ -28,6 +28,27 @@ pub(crate) mod paths {
 /// The earlier name of [`crate::ids::MemberName`].
 pub type Pair = crate::ids::MemberName;
 
+/// Keeps the method `pair` of each type.
+macro_rules! pair {
+    ($($owner:ty => $name:ident -> $result:ty,)*) => {$(
+        impl $owner {
+            #[doc = concat!("The earlier name of [`Self::", stringify!($name), "`].")]
+            pub fn pair(&self) -> $result {
+                self.$name()
+            }
+        }
+    )*};
+}
+
+pair! {
+    crate::operations::removal::Removal => member_name -> Option<Pair>,
+    crate::operations::removal::RemovedMember => member_name -> Option<Pair>,
+    crate::operations::rollout::RenewedMember => member_name -> Option<Pair>,
+    crate::reports::status::NodeLocalService => member_name -> Option<Pair>,
+    crate::validate::Service => member_name -> String,
+    GarageNode => pool_member -> Option<Pair>,
+}
+
 /// The finalizers that garage-operator adds and removes.
 #[deprecated(note = "use `names::previous`")]
 pub mod finalizer {

@@ -72,7 +72,7 @@ fn an_unreadable_timeout_is_an_error_and_never_the_default() {
 }
 
 #[test]
-fn a_pools_member_knows_its_pair_and_its_identities() {
+fn a_pools_member_knows_its_name_and_its_identities() {
     let id = "0f".repeat(32);
     let member = |annotations: Value, status: Value| -> GarageNode {
         read(json!({
@@ -88,7 +88,7 @@ fn a_pools_member_knows_its_pair_and_its_identities() {
         json!({ "garage.rajsingh.info/node-local-pool-recovery-node-id": id.to_uppercase() }),
         json!({ "nodeId": id.to_uppercase(), "inLayout": true, "connected": true }),
     );
-    assert_eq!(pinned.pair().unwrap().to_string(), "fast/kn-1");
+    assert_eq!(pinned.pool_member().unwrap().to_string(), "fast/kn-1");
     assert_eq!(pinned.recovery_pin().unwrap(), pinned.node_id());
     assert_eq!(pinned.node_id().unwrap().to_string(), id);
     assert!(pinned.belongs_to("site-a") && !pinned.belongs_to("site-b"));

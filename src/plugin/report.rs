@@ -375,7 +375,7 @@ fn member(node: &GarageNode) -> Member {
     Member {
         id: node.node_id(),
         name: node
-            .pair()
+            .pool_member()
             .map_or_else(|| node.metadata.name.clone().unwrap_or_default(), |member| member.to_string()),
         connected: status.map(|s| s.connected),
         in_layout: status.is_some_and(|s| s.in_layout),

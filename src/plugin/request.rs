@@ -1,6 +1,6 @@
 //! What a command does with the plan of a request.
 
-use std::io::{BufRead as _, IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 
 pub use holdfast_reconciler::site_requests::request::*;
 

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_is_reached_only_for_the_pair_that_was_asked_for() {
+    fn a_hold_is_reached_only_for_the_member_that_was_asked_for() {
         let service = |node: &str| json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": node, "operation": "OutOfService", "phase": "OutOfService"}});
         let asked = json!({key::OUT_OF_SERVICE: "fast/kn-1"});
         let evaluated = |node, status, reason| {

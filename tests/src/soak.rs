@@ -290,8 +290,8 @@ impl Soak {
                 self.site
                     .wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", STEP_TIMEOUT)
                     .await?;
-                let pair = format!("{}/{node}", self.site.pools[0].name);
-                self.site.annotate(&bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
+                let member_name = format!("{}/{node}", self.site.pools[0].name);
+                self.site.annotate(&bed, REPLACE, Some(&format!("{member_name}/{old}"))).await?;
                 self.site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
                 self.site.annotate(&bed, REPLACE, None).await?;
                 self.verify().await?;
@@ -304,8 +304,8 @@ impl Soak {
     async fn hold(&mut self, node: &str) -> Result<()> {
         self.verify().await?;
         self.route_load(Some(node)).await?;
-        let pair = format!("{}/{node}", self.site.pools[0].name);
-        self.site.annotate(&self.bed, HOLD, Some(&pair)).await?;
+        let member_name = format!("{}/{node}", self.site.pools[0].name);
+        self.site.annotate(&self.bed, HOLD, Some(&member_name)).await?;
         self.site.wait_reason(&self.bed, "NodeLocalOutOfService", "SafeToService", STEP_TIMEOUT).await?;
         let running = self.bed.agent(node)?.pods().iter().any(|pod| pod.namespace == self.site.namespace);
         if running { Err(Error::other(format!("safe was said while a Pod ran on {node}"))) } else { Ok(()) }

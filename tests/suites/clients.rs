@@ -170,13 +170,13 @@ async fn every_endpoint_serves_through_a_hold_a_swap_and_a_refill_on_the_newest_
 async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     let nodes = site.nodes();
     let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
-    let pair = format!("{}/{}", site.pools[0].name, nodes[2]);
+    let member_name = format!("{}/{}", site.pools[0].name, nodes[2]);
     sent_to(bed, site, &nodes).await?;
     let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "kept").await?));
     load.write(20, 40_000).await?;
     let reader = Reader::start(bed, site, "during-the-service").await?;
     site.verify(bed, "before-the-service", STEP_TIMEOUT).await?;
-    site.annotate(bed, HOLD, Some(&pair)).await?;
+    site.annotate(bed, HOLD, Some(&member_name)).await?;
     site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes[..2]).await?;
     let old = site.identity(bed, nodes[2]).await?;
@@ -186,7 +186,7 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     // It runs without a role and without keys until the administrator acts.
     bed.wait_until_idle(site, STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes[..2]).await?;
-    site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
+    site.annotate(bed, REPLACE, Some(&format!("{member_name}/{old}"))).await?;
     site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes).await?;
     reader.all_right().await;

@@ -89,13 +89,13 @@ async fn refill(
     node: &str,
 ) -> Result<(String, String), Box<dyn std::error::Error + Send + Sync>> {
     let old = site.identity(bed, node).await?;
-    let pair = format!("{}/{node}", site.pools[0].name);
+    let member_name = format!("{}/{node}", site.pools[0].name);
     site.annotate(bed, HOLD, None).await?;
     let reported = site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
-    let wanted = format!("{REPLACE}={pair}/{old}");
+    let wanted = format!("{REPLACE}={member_name}/{old}");
     let message = reported["message"].as_str().unwrap_or_default().to_owned();
     assert!(message.contains(&wanted), "the exact annotation {wanted} is not in {message:?}");
-    site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
+    site.annotate(bed, REPLACE, Some(&format!("{member_name}/{old}"))).await?;
     site.wait_reason(bed, REPLACED, "Replaced", STEP_TIMEOUT).await?;
     let new = site.identity(bed, node).await?;
     assert_ne!(new, old);

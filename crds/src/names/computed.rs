@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_garage_node_is_named_after_its_pair() {
+    fn a_garage_node_is_named_after_its_member() {
         assert_eq!(garage_node_name("site-a", &pool(), &node("kn-1")), "site-a-node-local-fast-kn-1");
         let long = garage_node_name("site-a", &pool(), &node("kn-1.rack.example.net"));
         assert_eq!(long, "site-a-node-local-fast-kn-1-rack-example-net-a62929e4da3686ca");

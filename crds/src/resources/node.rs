@@ -342,7 +342,7 @@ pub struct PartitionStatus {
 
 impl GarageNode {
     /// The name of a pool member; `None` for another kind of node or for invalid names.
-    pub fn pair(&self) -> Option<MemberName> {
+    pub fn pool_member(&self) -> Option<MemberName> {
         if self.spec.backing != Some(Backing::NodeLocalPool) {
             return None;
         }
@@ -356,7 +356,7 @@ impl GarageNode {
     pub fn member(&self) -> Option<MemberName> {
         let spec = &self.spec;
         if spec.backing == Some(Backing::NodeLocalPool) {
-            return self.pair();
+            return self.pool_member();
         }
         let is_storage = spec.gateway != Some(true) && spec.external.is_none();
         MemberName::on_claims(self.metadata.name.as_deref().filter(|_| is_storage)?)

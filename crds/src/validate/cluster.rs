@@ -226,7 +226,7 @@ fn restores_active_request(service: Option<&Service>, edits: &Edits<'_>) -> bool
     let own = |value: &str| {
         value.parse::<ReplaceRequest>().is_ok_and(|request| {
             let old = request.old_node_id.to_string();
-            request.pair.to_string() == service.pair()
+            request.pair.to_string() == service.member_name()
                 && service.old_node_id.as_deref().is_some_and(|id| id.eq_ignore_ascii_case(&old))
         })
     };
@@ -255,7 +255,7 @@ fn not_mid_way(service: Option<&Service>, edits: &Edits<'_>) -> Result<(), Refus
         Rule::V7,
         format_args!(
             "{what} while the replacement of {} is in phase {}; wait until status.nodeLocalService.phase is Completed{keep}",
-            Quoted(&service.pair()),
+            Quoted(&service.member_name()),
             Quoted(&service.phase),
         ),
     ))
@@ -319,7 +319,7 @@ fn one_hold(
              follow the message of its condition",
             edit.key,
             Quoted(&member.to_string()),
-            Quoted(&busy.pair()),
+            Quoted(&busy.member_name()),
             Quoted(&busy.phase),
         ),
     ))

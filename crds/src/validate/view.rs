@@ -175,7 +175,7 @@ impl Service {
     pub fn has_replaced(&self, request: &ReplaceRequest) -> bool {
         self.operation == "ReplaceIdentity"
             && self.phase == "Completed"
-            && self.pair() == request.pair.to_string()
+            && self.member_name() == request.pair.to_string()
             && self
                 .old_node_id
                 .as_deref()
@@ -183,7 +183,7 @@ impl Service {
     }
 
     /// The member, as messages write it.
-    pub fn pair(&self) -> String {
+    pub fn member_name(&self) -> String {
         if self.pool.is_empty() {
             return self.kubernetes_node.clone();
         }

@@ -188,7 +188,7 @@ fn keeps_volumes(
         Fact::Known(parent) => parent.as_ref().and_then(|parent| parent.service.as_ref()),
         Fact::Unknown(why) => return Err(STORAGE.undecided(Rule::V26, why)),
     };
-    let is_held = service.is_some_and(|it| it.pair() == new.name && it.phase == "OutOfService");
+    let is_held = service.is_some_and(|it| it.member_name() == new.name && it.phase == "OutOfService");
     let Some(change) = before.forbidden_changes(after, is_held).into_iter().next() else { return Ok(None) };
     if new.suspended {
         return Ok(Some(STORAGE.warn(format!(

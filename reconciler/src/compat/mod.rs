@@ -36,9 +36,9 @@ pub mod service {
     pub type Said = (ConditionStatus, &'static str, String);
 
     /// The member that a record is about.
-    #[deprecated(note = "use `NodeLocalService::pair`")]
+    #[deprecated(note = "use `NodeLocalService::member_name`")]
     pub fn pair_of(service: &NodeLocalService) -> Option<MemberName> {
-        service.pair()
+        service.member_name()
     }
 }
 

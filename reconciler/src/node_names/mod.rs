@@ -104,7 +104,7 @@ fn of_members(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, Stri
 
 /// Both identities of the member under maintenance.
 fn of_maintenance(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
-    let named = kubernetes.cluster.service().and_then(|record| Some((record, record.pair()?)));
+    let named = kubernetes.cluster.service().and_then(|record| Some((record, record.member_name()?)));
     named.into_iter().flat_map(|(record, member)| {
         let replaced = record.replacement.as_ref();
         let old = replaced.map(|replacement| replacement.old_node_id);

@@ -52,7 +52,7 @@ pub fn step(
 fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberName> {
     let is = |kind: ConditionType| condition.type_ == kind.as_str();
     if is(ConditionType::MemberRemoved) && condition.reason != RemovalReason::RequestIgnored.as_str() {
-        return cluster.removal().and_then(Removal::pair);
+        return cluster.removal().and_then(Removal::member_name);
     }
     let kind = |maintenance: &NodeLocalService| {
         if maintenance.is_hold() {
@@ -61,7 +61,7 @@ fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberNam
             ConditionType::NodeLocalIdentityReplaced
         }
     };
-    cluster.service().filter(|maintenance| is(kind(maintenance)))?.pair()
+    cluster.service().filter(|maintenance| is(kind(maintenance)))?.member_name()
 }
 
 /// The member that a message begins with, if it names no other. A report of a member that is down begins with its Pod or its Node.

@@ -86,7 +86,7 @@ impl Machines {
             .cluster
             .service()
             .filter(|maintenance| maintenance.is_off())
-            .and_then(NodeLocalService::pair);
+            .and_then(NodeLocalService::member_name);
         let down = stored(site).filter(|(member_name, _)| Some(member_name) != held.as_ref()).filter_map(|(member_name, member)| {
             let node = self.node(&member_name, member)?;
             let message = format!(
@@ -118,7 +118,7 @@ impl Machines {
             .cluster
             .service()
             .filter(|maintenance| maintenance.is_under_way())
-            .and_then(NodeLocalService::pair);
+            .and_then(NodeLocalService::member_name);
         if let Some(held) =
             serviced.as_ref().filter(|_| granted(ConditionType::NodeLocalOutOfService).is_some())
             && let Some(pod) = self.pods_of(held).next()

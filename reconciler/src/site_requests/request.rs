@@ -272,8 +272,9 @@ pub fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Error> {
     {
         return Ok(named);
     }
-    let is_its_pod =
-        |m: &GarageNode| word.strip_suffix("-0").is_some_and(|name| m.pair().is_none() && name_of(m) == name);
+    let is_its_pod = |m: &GarageNode| {
+        word.strip_suffix("-0").is_some_and(|name| m.pool_member().is_none() && name_of(m) == name)
+    };
     let found: Vec<&&GarageNode> =
         members.iter().filter(|m| m.last_node() == Some(word) || is_its_pod(m)).collect();
     match found.as_slice() {
@@ -435,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_names_the_pair_also_when_only_the_node_was_said() {
+    fn a_hold_names_the_member_also_when_only_the_node_was_said() {
         for word in ["fast/kn-2", "kn-2"] {
             let plan = hold(&plain(), word).unwrap();
             assert_eq!((plan.key, plan.value.as_deref()), (key::OUT_OF_SERVICE, Some("fast/kn-2")));

@@ -84,7 +84,7 @@ pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
 /// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
 /// marker file. A machine that is still booting is waited for.
 fn blocked_return(site: &Site, maintenance: &NodeLocalService) -> Option<Verdict> {
-    let member = maintenance.pair()?;
+    let member = maintenance.member_name()?;
     let node = site.members().find(|node| node.member().as_ref() == Some(&member));
     if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
         return None;

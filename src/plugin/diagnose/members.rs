@@ -67,7 +67,7 @@ fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Opti
     let is_serviced = site.cluster.annotation(key::OUT_OF_SERVICE) == Some(member.to_string().as_str())
         && !holdfast_reconciler::site_requests::pending::is_spent(&site.cluster, key::OUT_OF_SERVICE)
         || maintenance.is_some_and(|maintenance| {
-            [maintenance.pair(), maintenance.successor()].iter().flatten().any(|it| it == member)
+            [maintenance.member_name(), maintenance.successor()].iter().flatten().any(|it| it == member)
         });
     let is_ready = has_ready_condition(pod);
     let status = node.status.clone().unwrap_or_default();
@@ -93,7 +93,7 @@ fn drawbacks(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> 
     [
         node.status.as_ref().is_some_and(|status| status.refill.is_some()),
         !pod.labels().contains_key(label::CAUGHT_UP),
-        site.cluster.renewed_member().and_then(RenewedMember::pair).as_ref() == Some(member),
+        site.cluster.renewed_member().and_then(RenewedMember::member_name).as_ref() == Some(member),
     ]
 }
 

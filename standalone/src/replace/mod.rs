@@ -9,7 +9,6 @@ mod swap;
 mod target;
 mod text;
 
-use std::io::Write as _;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 

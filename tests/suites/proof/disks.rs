@@ -144,17 +144,17 @@ pub async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(be
     machine.power_off().await;
     bed.disks.wipe(&node, &pool.metadata())?;
     machine.power_on();
-    let pair = format!("{}/{node}/{old}", pool.name);
+    let replacement = format!("{}/{node}/{old}", pool.name);
     fixture
         .site
         .wait(&bed, "the annotation to set named", STEP_TIMEOUT, |object| {
             let ready = condition(object, "NodeLocalPoolsReady");
-            let named = ready["message"].to_string().contains(&format!("{REPLACE}={pair}"));
+            let named = ready["message"].to_string().contains(&format!("{REPLACE}={replacement}"));
             if named { Ok(()) } else { Err(ready.to_string()) }
         })
         .await?;
     let trail = fixture.trail();
-    fixture.site.annotate(&bed, REPLACE, Some(&pair)).await?;
+    fixture.site.annotate(&bed, REPLACE, Some(&replacement)).await?;
     fixture.site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     fixture.site.annotate(&bed, REPLACE, None).await?;
     assert_ne!(fixture.site.identity(&bed, &node).await?, old);

@@ -148,14 +148,14 @@ impl Removal {
     }
 
     /// The member; `None` if the record names none.
-    pub fn pair(&self) -> Option<MemberName> {
+    pub fn member_name(&self) -> Option<MemberName> {
         name_of(&self.member)
     }
 }
 
 impl RemovedMember {
     /// The member; `None` if the record names none.
-    pub fn pair(&self) -> Option<MemberName> {
+    pub fn member_name(&self) -> Option<MemberName> {
         name_of(&self.member)
     }
 }
@@ -185,9 +185,9 @@ impl GarageCluster {
     /// The members that the operator must not run although the spec may describe them.
     pub fn excluded_members(&self) -> Vec<MemberName> {
         let is_stopped = |it: &&Removal| matches!(it.phase, RemovalPhase::Stopping | RemovalPhase::Cleaning);
-        let stopped = self.removal().filter(is_stopped).and_then(Removal::pair);
+        let stopped = self.removal().filter(is_stopped).and_then(Removal::member_name);
         let removed = self.member_removal().into_iter().flat_map(|record| &record.removed);
-        removed.filter(|it| it.excluded).filter_map(RemovedMember::pair).chain(stopped).collect()
+        removed.filter(|it| it.excluded).filter_map(RemovedMember::member_name).chain(stopped).collect()
     }
 
     /// Whether this identity belongs to a member that was removed.

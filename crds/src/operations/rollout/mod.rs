@@ -72,7 +72,7 @@ pub struct RenewedMember {
 
 impl RenewedMember {
     /// Whose Pod it is; `None` where the record names nobody.
-    pub fn pair(&self) -> Option<MemberName> {
+    pub fn member_name(&self) -> Option<MemberName> {
         MemberName::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
     }
 

@@ -154,7 +154,7 @@ impl NodeLocalService {
     }
 
     /// The member that is serviced; `None` where the record names none.
-    pub fn pair(&self) -> Option<MemberName> {
+    pub fn member_name(&self) -> Option<MemberName> {
         MemberName::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
     }
 

@@ -43,7 +43,7 @@ pub(crate) fn machine(view: &KubernetesView, member: &MemberName, pods: &[Pod]) 
     let hold = view
         .cluster
         .service()
-        .filter(|maintenance| maintenance.is_off() && maintenance.pair().as_ref() == Some(member));
+        .filter(|maintenance| maintenance.is_off() && maintenance.member_name().as_ref() == Some(member));
     let of_hold = hold.map(|hold| hold.kubernetes_node.as_str()).filter(|name| !name.is_empty());
     let of_record = || {
         view.garage_nodes.as_ref()?.get(member.garage_node()?)?.status.as_ref()?.kubernetes_node.as_deref()

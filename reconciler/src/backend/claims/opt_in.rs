@@ -48,7 +48,7 @@ fn ran_pools(view: &KubernetesView) -> bool {
     let pools = view.cluster.spec.node_local_pools().iter();
     let mut claims = pools.filter_map(|pool| Some(id.as_ref()?.host_path_claim_annotation(&pool.name)));
     !view.daemon_sets.is_empty()
-        || view.garage_nodes.iter().flat_map(|nodes| nodes.values()).any(|node| node.pair().is_some())
+        || view.garage_nodes.iter().flat_map(|nodes| nodes.values()).any(|node| node.pool_member().is_some())
         || claims.any(|claim| view.nodes.values().any(|node| node.annotations().contains_key(&claim)))
 }
 

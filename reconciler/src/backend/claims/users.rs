@@ -27,8 +27,11 @@ pub(super) fn of<'v>(view: &'v KubernetesView, garage_node: &str) -> Option<&'v 
 pub(crate) fn unattended(view: &KubernetesView) -> BTreeMap<&str, Vec<String>> {
     let is_stopped = |name: &str| view.stateful_sets.get(name).is_none_or(|set| switch::replicas(set) == 0);
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.iter()).filter(|(name, _)| is_stopped(name));
-    let held =
-        view.cluster.service().filter(|maintenance| maintenance.is_off()).and_then(NodeLocalService::pair);
+    let held = view
+        .cluster
+        .service()
+        .filter(|maintenance| maintenance.is_off())
+        .and_then(NodeLocalService::member_name);
     let claims = nodes.filter_map(|(name, node)| {
         let stays_off =
             |member: &MemberName| held.as_ref() == Some(member) || removed::excluded(view).contains(member);

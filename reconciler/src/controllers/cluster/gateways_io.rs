@@ -116,7 +116,7 @@ pub(super) async fn decide(
                 .map(|what| format!("another operator is working on the layout ({what})"))
         })
         .or_else(|| is_busy.then(|| "the members are being changed".to_owned()));
-    let facts = gateways::Facts {
+    let facts = gateways::GatewayFacts {
         cluster: cluster.id()?,
         input,
         previous,

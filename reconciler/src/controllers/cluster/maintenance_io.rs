@@ -83,7 +83,7 @@ pub(super) async fn publish(
         {
             continue;
         }
-        let member = step.service.as_ref().and_then(NodeLocalService::pair);
+        let member = step.service.as_ref().and_then(NodeLocalService::member_name);
         let member =
             member.or_else(|| maintenance::subject(&live.cluster)).map(|member_name| member_name.to_string());
         tracing::info!(

@@ -115,7 +115,8 @@ fn first(
     Some(First {
         what: first.what.clone(),
         is_under_way: first.is_disruptive(),
-        waits_for: returning.and_then(|maintenance| maintenance.successor().or_else(|| maintenance.pair())),
+        waits_for: returning
+            .and_then(|maintenance| maintenance.successor().or_else(|| maintenance.member_name())),
     })
 }
 

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::connect;
-use super::facts::{Facts, Finding, OwnView, RECONNECT, Storage};
+use super::facts::{Finding, GatewayFacts, OwnView, RECONNECT, Storage};
 use super::roster::{Gateway, Process, admission};
 use crate::act::{Action, PatchBuilder};
 use crate::backend::objects::refusal_key;
@@ -36,7 +36,7 @@ fn progressing(state: State, message: String) -> Verdict {
 }
 
 /// Gives each gateway its state.
-pub(super) fn assess(facts: &Facts<'_>, gateways: &mut [Gateway<'_>], findings: &mut Vec<Finding>) {
+pub(super) fn assess(facts: &GatewayFacts<'_>, gateways: &mut [Gateway<'_>], findings: &mut Vec<Finding>) {
     let reaches_all = |it: &Gateway<'_>| {
         let own = it.process.as_ref().and_then(|it| it.own).zip(facts.storage.ok());
         it.is_reached() && own.is_some_and(|(own, storage)| connect::unreached(storage, own).is_empty())
@@ -69,7 +69,7 @@ pub(super) fn assess(facts: &Facts<'_>, gateways: &mut [Gateway<'_>], findings: 
     }
 }
 
-fn of_staying(facts: &Facts<'_>, gateway: &mut Gateway<'_>, has_alternative: bool) -> Verdict {
+fn of_staying(facts: &GatewayFacts<'_>, gateway: &mut Gateway<'_>, has_alternative: bool) -> Verdict {
     let (is_admitted, has_had_clients, name) =
         (gateway.is_admitted(), gateway.has_had_clients(), &gateway.name);
     let is_ready = gateway.is_ready();
@@ -122,7 +122,7 @@ fn of_staying(facts: &Facts<'_>, gateway: &mut Gateway<'_>, has_alternative: boo
 
 /// What is wrong with the connections or the disk of a gateway. With `Serving`, it is still better than none.
 fn fault(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     storage: &Storage,
     name: &str,
     process: &Process<'_>,
@@ -190,7 +190,7 @@ fn reaches_any(storage: &Storage, own: &OwnView) -> bool {
 }
 
 /// Whether a storage node has completed a push to it, and it has as many rows. The rows alone would not show a deleted key.
-fn has_keys(facts: &Facts<'_>, storage: &Storage, process: &mut Process<'_>) -> bool {
+fn has_keys(facts: &GatewayFacts<'_>, storage: &Storage, process: &mut Process<'_>) -> bool {
     let Process { run, reached_by, own, .. } = process;
     run.reached_since.retain(|viewer, _| reached_by.contains(viewer) || !storage.views.contains_key(viewer));
     for viewer in &*reached_by {
@@ -208,7 +208,7 @@ fn has_keys(facts: &Facts<'_>, storage: &Storage, process: &mut Process<'_>) -> 
     pushed.any(|theirs| rows.iter().zip(theirs).all(|(own, theirs)| own >= theirs))
 }
 
-fn not_running(facts: &Facts<'_>, gateway: &Gateway<'_>) -> String {
+fn not_running(facts: &GatewayFacts<'_>, gateway: &Gateway<'_>) -> String {
     let (namespace, name) = (&facts.cluster.namespace, &gateway.pod_name);
     let Some(pod) = gateway.pod else {
         let set = if facts.is_edge() { tier_name(&facts.cluster.name) } else { gateway.name.clone() };
@@ -236,7 +236,7 @@ fn not_running(facts: &Facts<'_>, gateway: &Gateway<'_>) -> String {
 }
 
 /// Puts the Pods that serve into the Service, and takes every other out, even the last one.
-pub(super) fn route(facts: &Facts<'_>, gateways: &[Gateway<'_>]) -> Vec<Action> {
+pub(super) fn route(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>]) -> Vec<Action> {
     let key = ["metadata", "labels", label::API_SERVING];
     let change = |pod: &Pod| {
         let patch = PatchBuilder::new().test(["metadata", "uid"], pod.uid());

@@ -7,7 +7,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::conditions::GatewayReason as Reason;
 use k8s_openapi::api::core::v1::Pod;
 
-use super::facts::{Facts, Finding, OwnView, Storage};
+use super::facts::{Finding, GatewayFacts, OwnView, Storage};
 use super::roster::{Gateway, Process};
 use crate::garage::{Dialed, Role};
 use crate::observe::evaluate;
@@ -32,7 +32,7 @@ pub(super) fn check_factor(storage: &Storage, what: &str, factor: usize) -> Resu
 
 /// Why this gateway must not be connected or get a role. Of two layouts, Garage keeps the one with the higher version.
 pub(super) fn check(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     storage: &Storage,
     name: &str,
     id: NodeId,
@@ -82,7 +82,7 @@ pub(super) fn unreached(storage: &Storage, own: &OwnView) -> Vec<NodeId> {
 }
 
 /// A node sends requests only over connections that it has opened, so both sides dial.
-pub(super) fn dials(facts: &Facts<'_>, storage: &Storage, gateway: &Gateway<'_>) -> Vec<Dial> {
+pub(super) fn dials(facts: &GatewayFacts<'_>, storage: &Storage, gateway: &Gateway<'_>) -> Vec<Dial> {
     let (Some(pod), Some(process @ Process { id, own: Some(own), .. })) = (gateway.pod, &gateway.process)
     else {
         return Vec::new();
@@ -122,7 +122,7 @@ fn of_gateway(storage: &Storage, pod: &Pod, process: &Process<'_>) -> BTreeSet<S
 }
 
 /// The handshake proves the identity, so a wrong address does no harm.
-fn of_storage(facts: &Facts<'_>, storage: &Storage, id: NodeId) -> BTreeSet<String> {
+fn of_storage(facts: &GatewayFacts<'_>, storage: &Storage, id: NodeId) -> BTreeSet<String> {
     let (spec, known) = (&facts.view().cluster.spec, storage.core.nodes.get(&id).and_then(|it| it.addr));
     let mut all: BTreeSet<String> = usable(known).into_iter().collect();
     let peers = spec
@@ -141,7 +141,7 @@ fn of_storage(facts: &Facts<'_>, storage: &Storage, id: NodeId) -> BTreeSet<Stri
 }
 
 /// How the last attempts to dial this node have ended, in parentheses.
-pub(super) fn attempts(facts: &Facts<'_>, id: NodeId) -> String {
+pub(super) fn attempts(facts: &GatewayFacts<'_>, id: NodeId) -> String {
     let failed =
         facts.attempts.iter().filter(|((node, _), _)| *node == id).filter_map(|((_, address), result)| {
             match result {

@@ -22,7 +22,7 @@ use crate::site::{self, Incarnation};
 pub(crate) type Finding = (GatewayReason, String);
 
 /// The inputs of one reconcile.
-pub(crate) struct Facts<'a> {
+pub(crate) struct GatewayFacts<'a> {
     pub(crate) cluster: ClusterId,
     pub(crate) input: &'a site::Input<'a>,
     /// The stored `status.gateways`.
@@ -45,7 +45,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) now: Time,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> GatewayFacts<'a> {
     pub(super) const fn view(&self) -> &'a KubernetesView {
         &self.input.observation.kubernetes
     }

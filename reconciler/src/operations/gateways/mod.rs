@@ -18,7 +18,7 @@ use holdfast_crds::operations::gateways::{self, Gateways};
 use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, OldTokenReason};
 use serde_json::{Map, Value};
 
-pub(crate) use self::facts::{Answers, Facts, Finding, OwnView, Runs, Storage, has_pushed};
+pub(crate) use self::facts::{Answers, Finding, GatewayFacts, OwnView, Runs, Storage, has_pushed};
 pub(crate) use self::objects::release_all;
 use crate::act::{Action, Kind};
 use crate::garage::StagedChange;
@@ -78,7 +78,7 @@ pub(crate) fn dormant(view: &KubernetesView) -> Decision {
 }
 
 /// Decides one reconcile. `refused` is what the API server answered to the writes of the last one.
-pub(crate) fn step(facts: &Facts<'_>, refused: &[String]) -> Decision {
+pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
     let (view, mut gateways) = (facts.view(), roster::read(facts));
     let mut findings: Vec<Finding> = facts.storage.err().cloned().into_iter().collect();
     findings.extend(refused.iter().map(|why| (Reason::ConfigurationInvalid, why.clone())));

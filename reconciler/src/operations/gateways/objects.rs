@@ -10,7 +10,7 @@ use kube::{Resource, ResourceExt as _};
 use serde_json::json;
 
 use super::connect;
-use super::facts::{Facts, Finding};
+use super::facts::{Finding, GatewayFacts};
 use super::roster::Gateway;
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::backend::gateway::{self, Plan, Planner};
@@ -28,7 +28,7 @@ use crate::site::updates::adoption::release;
 
 /// The plan, and whether every workload already has the template of the spec. `may_evict`: one gateway may go down.
 pub(super) fn plan(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     gateways: &[Gateway<'_>],
     own: &[OwnRole],
     may_evict: bool,
@@ -71,7 +71,12 @@ pub(super) fn plan(
 }
 
 /// E6: deletes the gateways that have left the layout, and keeps the others. Returns the replicas that edge gateways need.
-fn retire(facts: &Facts<'_>, gateways: &[Gateway<'_>], own: &[OwnRole], actions: &mut Vec<Action>) -> i32 {
+fn retire(
+    facts: &GatewayFacts<'_>,
+    gateways: &[Gateway<'_>],
+    own: &[OwnRole],
+    actions: &mut Vec<Action>,
+) -> i32 {
     let may_go = |it: &Gateway<'_>| {
         let is_needed = |id| match facts.storage {
             Ok(storage) => {
@@ -146,7 +151,7 @@ pub(crate) fn release_all(view: &KubernetesView) -> Vec<Action> {
 
 /// E4: no template is written before its factor has been compared with that of the storage nodes. Returns whether all were planned.
 fn workloads(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     site: &Site,
     gateways: &[Gateway<'_>],
     replicas: i32,
@@ -187,7 +192,7 @@ fn workloads(
 
 /// The Secrets that the Pods mount, once they exist. Beside storage, they are those of the members.
 fn credentials(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     site: &Site,
     gateways: &[Gateway<'_>],
     actions: &mut Vec<Action>,
@@ -222,7 +227,7 @@ fn credentials(
 }
 
 /// The Services. They stay while `spec.gateway` does, so that their addresses survive a scale to zero.
-fn shared(facts: &Facts<'_>, site: &Site, gateways: &[Gateway<'_>], plan: &mut Plan) {
+fn shared(facts: &GatewayFacts<'_>, site: &Site, gateways: &[Gateway<'_>], plan: &mut Plan) {
     let view = facts.view();
     if view.cluster.spec.gateway.is_none() && gateways.is_empty() {
         return;
@@ -240,7 +245,7 @@ fn shared(facts: &Facts<'_>, site: &Site, gateways: &[Gateway<'_>], plan: &mut P
     }
 }
 
-fn client_service(facts: &Facts<'_>, site: &Site, gateways: &[Gateway<'_>]) -> Object {
+fn client_service(facts: &GatewayFacts<'_>, site: &Site, gateways: &[Gateway<'_>]) -> Object {
     let (name, service) = if facts.is_edge() {
         (site.id.name.clone(), site.service.clone())
     } else {
@@ -273,7 +278,7 @@ fn client_service(facts: &Facts<'_>, site: &Site, gateways: &[Gateway<'_>]) -> O
 }
 
 /// Deletes the Services and configurations that no gateway uses.
-fn clean_up(facts: &Facts<'_>, site: &Site, plan: &mut Plan) {
+fn clean_up(facts: &GatewayFacts<'_>, site: &Site, plan: &mut Plan) {
     let view = facts.view();
     if view
         .garage_nodes
@@ -293,7 +298,7 @@ fn clean_up(facts: &Facts<'_>, site: &Site, plan: &mut Plan) {
 }
 
 /// `spec.gateway.podDisruptionBudget` allows one eviction, while every gateway serves and a majority would remain.
-fn budget(facts: &Facts<'_>, gateways: &[Gateway<'_>], may_evict: bool, plan: &mut Plan) {
+fn budget(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>], may_evict: bool, plan: &mut Plan) {
     let (view, name) = (facts.view(), tier_name(&facts.cluster.name));
     let tier = view.cluster.spec.gateway.as_ref().filter(|_| !gateways.is_empty());
     let Some(limits) = budget_limits(tier.and_then(|it| it.pod_disruption_budget.as_ref())) else {

@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
 use super::NAMED;
-use super::facts::{Facts, Finding};
+use super::facts::{Finding, GatewayFacts};
 use super::roster::Gateway;
 use crate::act::Action;
 use crate::site::report::{node_status, status};
@@ -35,7 +35,7 @@ pub(super) fn condition(
     }
 }
 
-pub(super) fn of_node(facts: &Facts<'_>, gateway: &Gateway<'_>) -> Option<Action> {
+pub(super) fn of_node(facts: &GatewayFacts<'_>, gateway: &Gateway<'_>) -> Option<Action> {
     let (node, storage) = (gateway.node.filter(|it| !it.is_suspended())?, facts.storage.ok()?);
     // The status of a member that was turned into a gateway is the record of its identity.
     let role = gateway.id.and_then(|id| storage.role(id));
@@ -64,7 +64,11 @@ pub(super) fn of_node(facts: &Facts<'_>, gateway: &Gateway<'_>) -> Option<Action
 }
 
 /// The fields that the members fill in on a site with storage.
-pub(super) fn of_edge(facts: &Facts<'_>, gateways: &[Gateway<'_>], reason: Reason) -> Map<String, Value> {
+pub(super) fn of_edge(
+    facts: &GatewayFacts<'_>,
+    gateways: &[Gateway<'_>],
+    reason: Reason,
+) -> Map<String, Value> {
     let phase = match reason {
         Reason::Serving => "Running",
         _ if serving(gateways) > 0 => "Degraded",

@@ -11,7 +11,7 @@ use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, Old
 use holdfast_crds::resources::spec::UpdateStrategyType;
 use kube::ResourceExt as _;
 
-use super::facts::{Facts, Finding, RECONNECT};
+use super::facts::{Finding, GatewayFacts, RECONNECT};
 use super::roster::Gateway;
 use crate::act::Action;
 use crate::backend::{gateway_group, next_pod};
@@ -29,17 +29,17 @@ pub(super) struct Restarts {
     pub(super) remark: Option<String>,
 }
 
-fn is_by_hand(facts: &Facts<'_>) -> bool {
+fn is_by_hand(facts: &GatewayFacts<'_>) -> bool {
     facts.view().cluster.spec.update_strategy() == UpdateStrategyType::OnDelete
 }
 
 /// Whether the layout is too small to keep its majority without any one node.
-fn has_no_spare(facts: &Facts<'_>) -> bool {
+fn has_no_spare(facts: &GatewayFacts<'_>) -> bool {
     facts.storage.is_ok_and(|it| !majority::remains(&it.core.layout, 1))
 }
 
 /// Whether one gateway that is up may go down.
-pub(super) fn may_stop_one(facts: &Facts<'_>, own: &[OwnRole]) -> Result<(), String> {
+pub(super) fn may_stop_one(facts: &GatewayFacts<'_>, own: &[OwnRole]) -> Result<(), String> {
     let storage = facts.storage.map_err(|_| "the storage nodes are not observed")?;
     facts.paused.clone().map_or(Ok(()), Err)?;
     Start::of(Kind::Gateways).may_begin(facts.open)?;
@@ -58,7 +58,7 @@ pub(super) fn may_stop_one(facts: &Facts<'_>, own: &[OwnRole]) -> Result<(), Str
 }
 
 /// N159: whether the API server would admit the next Pod of each gateway that stays.
-pub(super) fn would_return(facts: &Facts<'_>, gateways: &[Gateway<'_>]) -> Result<(), String> {
+pub(super) fn would_return(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>]) -> Result<(), String> {
     let refused = gateways.iter().filter(|it| !it.is_leaving()).find_map(|it| {
         Some((&it.name, facts.view().refused_pods.get(&next_pod::gateway_key(&it.pod_name))?))
     });
@@ -69,7 +69,7 @@ pub(super) fn would_return(facts: &Facts<'_>, gateways: &[Gateway<'_>]) -> Resul
 
 /// `is_rendered`: every workload has the template of the spec.
 pub(super) fn plan(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     gateways: &[Gateway<'_>],
     own: &[OwnRole],
     is_rendered: bool,
@@ -90,7 +90,7 @@ pub(super) fn plan(
         .iter()
         .find(|it| it.kind == Kind::Rollout)
         .or_else(|| Start::of(Kind::Rollout).waits_for(&others));
-    let pools = pools(facts, managed().filter(|it| !it.is_leaving()), is_rendered);
+    let rolling = for_rollout(facts, managed().filter(|it| !it.is_leaving()), is_rendered);
     // Gateways of several GarageClusters get a change at the same time, and take turns by the clock.
     let all =
         facts.storage.iter().flat_map(|it| &it.core.layout.roles).filter(|(_, role)| !role.is_storage());
@@ -100,7 +100,7 @@ pub(super) fn plan(
         now: facts.now,
         generation: cluster.metadata.generation.unwrap_or_default(),
         observed_generation: cluster.status.as_ref().and_then(|it| it.observed_generation),
-        pools: &pools,
+        pools: &rolling,
         allowed: allowed.clone(),
         no_spare: has_no_spare(facts).then(String::new),
         leaves: facts.timings.leaves,
@@ -139,13 +139,13 @@ pub(super) fn plan(
         }
         next.pod.map(pods::delete)
     });
-    let old_token = old_token(pools.tokens.as_ref(), step.record.since.is_some());
+    let old_token = old_token(rolling.tokens.as_ref(), step.record.since.is_some());
     Restarts { record: step.record, delete, old_token, remark }
 }
 
 /// A gateway without new clients that needs a new Pod: to end the connections of earlier ones (E3), or to get the correction of a mistake.
 fn outside_of_rollout<'g, 'a>(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'a>>,
     is_rendered: bool,
 ) -> Option<&'g Gateway<'a>> {
@@ -167,8 +167,8 @@ fn outside_of_rollout<'g, 'a>(
     idle.filter(needs_one).min_by_key(|it| it.is_reached())
 }
 
-fn pools<'g, 'a: 'g>(
-    facts: &Facts<'_>,
+fn for_rollout<'g, 'a: 'g>(
+    facts: &GatewayFacts<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'a>>,
     is_rendered: bool,
 ) -> Pools {

@@ -9,7 +9,7 @@ use holdfast_crds::operations::operation::{Activity, Kind, Start};
 use holdfast_crds::reports::conditions::GatewayReason as Reason;
 use holdfast_crds::resources::spec::SiteRole;
 
-use super::facts::{Facts, Finding, RECONNECT, Storage};
+use super::facts::{Finding, GatewayFacts, RECONNECT, Storage};
 use super::layout::{self, Next};
 use super::roster::{self, Gateway};
 use crate::act::Action;
@@ -31,7 +31,7 @@ pub(super) struct Roles {
     pub(super) for_writer: Vec<StagedChange>,
 }
 
-pub(super) fn plan(facts: &Facts<'_>, gateways: &[Gateway<'_>], findings: &mut Vec<Finding>) -> Roles {
+pub(super) fn plan(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>], findings: &mut Vec<Finding>) -> Roles {
     let Ok(storage) = facts.storage else {
         // The time without an observation does not count.
         let own = facts.previous.roles.iter().map(|it| OwnRole::new(it.node_id, None)).collect();
@@ -104,7 +104,7 @@ pub(super) fn plan(facts: &Facts<'_>, gateways: &[Gateway<'_>], findings: &mut V
 }
 
 /// A GarageCluster in another Kubernetes can have the same name. The name therefore counts only where the layout is a local one.
-fn is_tagged(facts: &Facts<'_>, role: &Role) -> bool {
+fn is_tagged(facts: &GatewayFacts<'_>, role: &Role) -> bool {
     let is_local = if facts.is_edge() {
         facts.storage.is_ok_and(|it| it.host.is_none()) && role.zone == facts.zone()
     } else {
@@ -115,7 +115,7 @@ fn is_tagged(facts: &Facts<'_>, role: &Role) -> bool {
             || recovery::Lineage::read(&facts.cluster, facts.input).has(role))
 }
 
-fn own_roles(facts: &Facts<'_>, storage: &Storage, gateways: &[Gateway<'_>]) -> Vec<OwnRole> {
+fn own_roles(facts: &GatewayFacts<'_>, storage: &Storage, gateways: &[Gateway<'_>]) -> Vec<OwnRole> {
     // garage-operator gives the Writer's tags to the nodes of other sites.
     let external =
         facts.view().garage_nodes.iter().flat_map(|it| it.values()).filter(|it| it.spec.external.is_some());
@@ -140,7 +140,7 @@ fn own_roles(facts: &Facts<'_>, storage: &Storage, gateways: &[Gateway<'_>]) -> 
 }
 
 fn due(
-    facts: &Facts<'_>,
+    facts: &GatewayFacts<'_>,
     storage: &Storage,
     gateways: &[Gateway<'_>],
     own: &[OwnRole],
@@ -189,7 +189,7 @@ fn due(
 }
 
 /// An edge gateway keeps the UID in its role. Otherwise, it and a restored copy would change the layout in turns.
-fn fits(facts: &Facts<'_>, role: &Role, wanted: &Role) -> bool {
+fn fits(facts: &GatewayFacts<'_>, role: &Role, wanted: &Role) -> bool {
     let mut role = role.clone();
     role.tags.retain(|it| !facts.is_edge() || !it.starts_with(tag::CLUSTER_UID));
     is_as_desired(&facts.cluster, &role, wanted)

@@ -12,7 +12,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::facts::{Facts, OwnView, Run};
+use super::facts::{GatewayFacts, OwnView, Run};
 use crate::backend::gateway_group;
 use crate::garage::Role;
 use crate::observe::kubernetes::is_of_gateway;
@@ -90,7 +90,7 @@ pub(super) fn admission(pod: &Pod) -> Option<String> {
 }
 
 /// All gateways. Edge gateways are in the order of their ordinals.
-pub(super) fn read<'a>(facts: &Facts<'a>) -> Vec<Gateway<'a>> {
+pub(super) fn read<'a>(facts: &GatewayFacts<'a>) -> Vec<Gateway<'a>> {
     let (view, cluster) = (facts.view(), &facts.view().cluster);
     let set = |name: &str| {
         view.stateful_sets
@@ -133,14 +133,14 @@ pub(super) fn tier_tag() -> String {
     format!("{}{}", tag::TIER, label::TIER_GATEWAY)
 }
 
-fn role(facts: &Facts<'_>, zone: &str, tags: &[String], address: Option<&str>) -> Role {
+fn role(facts: &GatewayFacts<'_>, zone: &str, tags: &[String], address: Option<&str>) -> Role {
     let of_member = facts.cluster.claim_role_tags(tags, address).into_iter();
     let tags = of_member.map(|it| if it.starts_with(tag::TIER) { tier_tag() } else { it }).collect();
     Role { zone: zone.to_owned(), capacity: None, tags }
 }
 
 fn describe<'a>(
-    facts: &Facts<'a>,
+    facts: &GatewayFacts<'a>,
     name: String,
     node: Option<&'a GarageNode>,
     set: Option<&'a StatefulSet>,
@@ -167,7 +167,7 @@ fn describe<'a>(
     Gateway { name, pod_name, node, set, pod, process, id, role, state, since }
 }
 
-fn process<'a>(facts: &Facts<'a>, pod: &Pod) -> Option<Process<'a>> {
+fn process<'a>(facts: &GatewayFacts<'a>, pod: &Pod) -> Option<Process<'a>> {
     let incarnation = identity::incarnation(pod)?;
     let id = *facts.input.memory.identities.get(&incarnation)?;
     let known = facts.runs.get(&incarnation).filter(|it| it.first_seen <= facts.now).cloned();

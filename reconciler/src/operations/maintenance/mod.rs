@@ -71,7 +71,7 @@ impl ServiceStep {
 pub fn subject(cluster: &GarageCluster) -> Option<MemberName> {
     let maintenance = cluster.service();
     if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.is_under_way()) {
-        return maintenance.pair();
+        return maintenance.member_name();
     }
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.clone()).unwrap_or_default();
     let requests = Requests::read(cluster, &spent);
@@ -91,7 +91,7 @@ pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
     let member = subject(cluster)?;
     let maintenance = cluster
         .service()
-        .filter(|maintenance| !maintenance.is_hold() && maintenance.pair().as_ref() == Some(&member));
+        .filter(|maintenance| !maintenance.is_hold() && maintenance.member_name().as_ref() == Some(&member));
     Some(maintenance.and_then(NodeLocalService::successor).unwrap_or(member))
 }
 
@@ -102,11 +102,11 @@ pub fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
     let cluster = &kubernetes.cluster;
     let maintenance = cluster.service();
     if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.phase != Phase::Waiting) {
-        return if maintenance.is_off() { maintenance.pair() } else { None };
+        return if maintenance.is_off() { maintenance.member_name() } else { None };
     }
     let member = Requests::read(cluster, &spent(kubernetes)).hold?.ok()?;
     let was_active = |maintenance: &NodeLocalService| {
-        maintenance.activation_seen == Some(true) && maintenance.pair().as_ref() == Some(&member)
+        maintenance.activation_seen == Some(true) && maintenance.member_name().as_ref() == Some(&member)
     };
     if maintenance.is_some_and(was_active) {
         return None;
@@ -140,7 +140,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     let previous = returning.as_ref().or(previous);
     let mut step = match previous.filter(|maintenance| maintenance.is_under_way()) {
         Some(maintenance) if !maintenance.is_hold() => refill_step(input, previous, &requests, now),
-        Some(maintenance) => match (maintenance.pair(), &requests.hold, &requests.replace) {
+        Some(maintenance) => match (maintenance.member_name(), &requests.hold, &requests.replace) {
             // The disk was swapped, and its replacement is authorized now.
             (Some(member), None, Some(Ok(request)))
                 if maintenance.phase == Phase::Restoring
@@ -165,7 +165,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
                 let waiting = previous.filter(|maintenance| {
                     maintenance.is_hold()
                         && maintenance.phase == Phase::Waiting
-                        && maintenance.pair().as_ref() == Some(member)
+                        && maintenance.member_name().as_ref() == Some(member)
                 });
                 let begun;
                 let maintenance = if let Some(maintenance) = waiting {
@@ -196,7 +196,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     if let Some(replace) = &requests.replace
         && step.identity_replaced.is_none()
     {
-        let held = previous.filter(|_| requests.hold.is_none()).and_then(NodeLocalService::pair);
+        let held = previous.filter(|_| requests.hold.is_none()).and_then(NodeLocalService::member_name);
         let (reason, message) = match (replace, held) {
             (Err(error), _) => (IdentityReplacedReason::Refused, error.clone()),
             (Ok(request), Some(held)) => (
@@ -229,7 +229,7 @@ fn finished(input: &Input<'_>, previous: Option<&NodeLocalService>) -> ServiceSt
     let Some(maintenance) = previous.filter(|maintenance| maintenance.phase != Phase::Waiting) else {
         return ServiceStep::default();
     };
-    let Some(member) = maintenance.pair() else { return ServiceStep::default() };
+    let Some(member) = maintenance.member_name() else { return ServiceStep::default() };
     let mut step = ServiceStep { service: Some(maintenance.clone()), ..ServiceStep::default() };
     if maintenance.is_hold() {
         step.out_of_service = Some(hold::in_service(&member).written());
@@ -271,7 +271,8 @@ fn refill_step(
     now: Time,
 ) -> ServiceStep {
     let request = requests.replace.as_ref().and_then(|request| request.as_ref().ok());
-    let member = previous.filter(|maintenance| maintenance.is_under_way()).and_then(NodeLocalService::pair);
+    let member =
+        previous.filter(|maintenance| maintenance.is_under_way()).and_then(NodeLocalService::member_name);
     let Some(member) = member.or_else(|| request.map(|request| request.pair.clone())) else {
         return finished(input, previous);
     };

@@ -113,7 +113,7 @@ fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
 /// The request that a record answered.
 fn completed(maintenance: &NodeLocalService) -> Option<String> {
     let done = maintenance.replacement.as_ref().filter(|_| maintenance.phase == ServicePhase::Completed)?;
-    Some(ReplaceRequest { pair: maintenance.pair()?, old_node_id: done.old_node_id }.to_string())
+    Some(ReplaceRequest { pair: maintenance.member_name()?, old_node_id: done.old_node_id }.to_string())
 }
 
 fn is_identity_of(kubernetes: &KubernetesView, done: &ReplaceRequest) -> bool {

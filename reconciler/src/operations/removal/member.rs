@@ -35,13 +35,13 @@ pub(super) fn pods<'k>(kubernetes: &'k KubernetesView, member: &MemberName) -> V
 /// Checks that the operator can stop the member.
 pub(super) fn is_run_here(input: &Input<'_>, current: &Removal) -> Check {
     current
-        .pair()
+        .member_name()
         .map_or(Ok(()), |member| backend::of(&member).check_removable(&input.observation.kubernetes))
 }
 
 pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
     let kubernetes = &input.observation.kubernetes;
-    let Some((member, id)) = current.pair().zip(kubernetes.cluster.id()) else {
+    let Some((member, id)) = current.member_name().zip(kubernetes.cluster.id()) else {
         let why = "status.memberRemoval.current names no member".to_owned();
         return Member {
             has_clients: false,
@@ -86,7 +86,7 @@ fn reported(input: &Input<'_>, member: &MemberName) -> Vec<NodeId> {
 
 /// Whether a member that has no role runs with the identity that it had when it was removed.
 pub(super) fn runs_again(input: &Input<'_>, removed: &RemovedMember) -> bool {
-    let Some((member, id)) = removed.pair().zip(removed.node_id) else { return false };
+    let Some((member, id)) = removed.member_name().zip(removed.node_id) else { return false };
     backend::of(&member).may_have_returned(&input.observation.kubernetes)
         && reported(input, &member).contains(&id)
 }

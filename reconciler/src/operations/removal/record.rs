@@ -133,7 +133,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
     for removed in record.removed.iter_mut().filter(|removed| removed.excluded) {
         removed.excluded = removed
-            .pair()
+            .member_name()
             .is_some_and(|member| backend::of(&member).stays_excluded(kubernetes, removed.node_id));
     }
     // Restored claims are younger than the removal, so only their process shows whose they are.
@@ -152,7 +152,8 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
             record.removed.iter().any(|removed| removed.excluded && removed.member == it.member);
         // A member of the same name may have new data on the same disk.
         let is_back = !is_excluded
-            && (exists(it) || it.pair().is_some_and(|member| backend::of(&member).is_selected(kubernetes)));
+            && (exists(it)
+                || it.member_name().is_some_and(|member| backend::of(&member).is_selected(kubernetes)));
         match it.phase {
             Phase::Removed => !has_role && !is_back,
             Phase::Withdrawn => !has_role && it.node_id.is_some() && (exists(it) || !is_proven(it)),
@@ -165,7 +166,8 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
         _ => end::abandoned(it),
     });
     record.current = current;
-    let excluded = record.removed.iter().filter(|removed| removed.excluded).filter_map(RemovedMember::pair);
+    let excluded =
+        record.removed.iter().filter(|removed| removed.excluded).filter_map(RemovedMember::member_name);
     let actions = excluded.flat_map(|member| member::stop_again(input, &member)).collect();
     Outcome { condition: condition.or_else(|| ignored(&record)), record: Some(record), actions }
 }

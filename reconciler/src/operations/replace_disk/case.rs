@@ -63,7 +63,7 @@ pub fn is_connected(node: &GarageNode) -> bool {
 pub fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
     site.cluster
         .service()
-        .filter(|maintenance| maintenance.is_hold() && maintenance.pair().as_ref() == Some(member))
+        .filter(|maintenance| maintenance.is_hold() && maintenance.member_name().as_ref() == Some(member))
 }
 
 /// Whether the operator is stopping the member, or has stopped it.

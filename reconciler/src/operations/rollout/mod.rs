@@ -342,7 +342,7 @@ fn stuck<'a>(
         members.iter().any(|it| it.pair.is_in_group_of(member_name) && it.is_current && it.is_up)
     };
     let may = |member_name: &MemberName| match &record.member {
-        Some(last) => last.pair().as_ref() == Some(member_name),
+        Some(last) => last.member_name().as_ref() == Some(member_name),
         None => {
             members.iter().all(|other| other.is_up || other.pair == *member_name)
                 || members.iter().all(|other| other.is_stuck)
@@ -397,7 +397,7 @@ fn follow(facts: &Facts<'_>, record: &mut MemberRollout) {
 fn has_returned(facts: &Facts<'_>, restarted: &RenewedMember) -> bool {
     let Some(members) = &facts.pools.members else { return false };
     let waits = !facts.pools.by_hand && facts.no_spare.is_none();
-    match members.iter().find(|member| Some(&member.pair) == restarted.pair().as_ref()) {
+    match members.iter().find(|member| Some(&member.pair) == restarted.member_name().as_ref()) {
         // It is no longer a member. `DisruptionAllowed` reports what the site lacks without it.
         None => true,
         Some(member) => member.runs && (facts.allowed.is_ok() || !waits),
@@ -429,7 +429,7 @@ fn renew(
     if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()).or(facts.pools.obstacle.as_ref()) {
         return Err((Reason::Waiting, format!("{old}, but no member may restart now: {why}")));
     }
-    let named = leaving.as_ref().and_then(RenewedMember::pair);
+    let named = leaving.as_ref().and_then(RenewedMember::member_name);
     let next =
         outdated.iter().find(|member| Some(&member.pair) == named.as_ref()).or_else(|| outdated.first());
     let Some((member, pod)) = next.and_then(|member| Some((member, member.pod.as_ref()?))) else {

@@ -37,11 +37,11 @@ pub(super) fn observe(facts: &Facts<'_>, record: &mut MemberRollout) {
 }
 
 /// The members that have yet to restart.
-pub(super) fn remaining<'a>(pools: &'a Pools, record: &MemberRollout) -> BTreeSet<&'a MemberName> {
+pub(super) fn remaining<'a>(site: &'a Pools, record: &MemberRollout) -> BTreeSet<&'a MemberName> {
     let is_older = |name: &&MemberName| {
-        pools.restart.created.get(*name).zip(record.restart_at).is_some_and(|(created, at)| *created < at)
+        site.restart.created.get(*name).zip(record.restart_at).is_some_and(|(created, at)| *created < at)
     };
-    let with_pod = pools.members.iter().flatten().filter(|member| member.pod.is_some());
+    let with_pod = site.members.iter().flatten().filter(|member| member.pod.is_some());
     with_pod.map(|member| &member.pair).filter(is_older).collect()
 }
 

@@ -43,27 +43,27 @@ pub struct OldToken {
 
 impl OldToken {
     /// Whether a rollout would give it the current tokens. That is assumed while the members are not known.
-    fn is_in_rollout(&self, pools: &Pools) -> bool {
+    fn is_in_rollout(&self, site: &Pools) -> bool {
         self.member.as_ref().is_some_and(|member| {
-            pools.members.as_ref().is_none_or(|all| all.iter().any(|it| it.pair == *member && !it.is_current))
+            site.members.as_ref().is_none_or(|all| all.iter().any(|it| it.pair == *member && !it.is_current))
         })
     }
 }
 
 /// Updates `settledTokens`. The first digest is only recorded: a token that was changed before it starts no rollout.
-pub(super) fn observe(pools: &Pools, record: &mut MemberRollout) {
-    let Some(tokens) = &pools.tokens else { return };
+pub(super) fn observe(site: &Pools, record: &mut MemberRollout) {
+    let Some(tokens) = &site.tokens else { return };
     // A Pod that is not in the cache yet may be from the previous template.
-    let have_pods = pools.members.as_ref().is_some_and(|all| all.iter().all(|member| member.pod.is_some()));
+    let have_pods = site.members.as_ref().is_some_and(|all| all.iter().all(|member| member.pod.is_some()));
     let is_done = have_pods && tokens.old.iter().all(|old| old.member.is_none());
     let is_changed = record.settled_tokens.as_ref().is_some_and(|settled| *settled != tokens.digest);
     record.settled_tokens = Some(if is_changed && !is_done { CHANGED } else { &tokens.digest }.to_owned());
 }
 
 /// Whether a member has yet to get an observed change.
-pub(super) fn is_pending(pools: &Pools, record: &MemberRollout) -> bool {
+pub(super) fn is_pending(site: &Pools, record: &MemberRollout) -> bool {
     record.settled_tokens.as_deref() == Some(CHANGED)
-        && pools.tokens.as_ref().is_some_and(|tokens| tokens.old.iter().any(|old| old.is_in_rollout(pools)))
+        && site.tokens.as_ref().is_some_and(|tokens| tokens.old.iter().any(|old| old.is_in_rollout(site)))
 }
 
 /// `OldTokenAccepted`, given the rest of the step.
@@ -94,8 +94,8 @@ pub(super) fn condition(facts: &Facts<'_>, step: &RolloutDecision) -> Option<Con
 
 /// What an administrator must do before the old token stops working, if anything.
 fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &RolloutDecision) -> Option<String> {
-    let pools = facts.pools;
-    let left_out = names(tokens.old.iter().filter(|old| !old.is_in_rollout(pools))).map(|names| {
+    let site = facts.pools;
+    let left_out = names(tokens.old.iter().filter(|old| !old.is_in_rollout(site))).map(|names| {
         format!(
             "No rollout restarts {names}: fix what NodeLocalPoolsReady reports, or put the new token into the \
              workload and restart it yourself"
@@ -103,11 +103,11 @@ fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &RolloutDecision) -> 
     });
     let action = if tokens.is_suspended {
         "The site is suspended: unset spec.maintenance.suspended to continue".to_owned()
-    } else if !tokens.old.iter().any(|old| old.is_in_rollout(pools)) {
+    } else if !tokens.old.iter().any(|old| old.is_in_rollout(site)) {
         return left_out;
     } else if step.condition.reason == RolloutReason::Refused {
         "No member restarts until you fix what StorageRolloutReady reports".to_owned()
-    } else if pools.by_hand || facts.no_spare.is_some() {
+    } else if site.by_hand || facts.no_spare.is_some() {
         "Delete their Pods one at a time, as StorageRolloutReady describes".to_owned()
     } else if is_requested(facts, &step.record) {
         return left_out;

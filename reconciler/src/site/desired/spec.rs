@@ -103,7 +103,10 @@ impl<'a> ClusterView<'a> {
 
     /// The member that returns from a hold just now.
     pub(crate) fn returning_member(&self) -> Option<MemberName> {
-        self.cluster.service().filter(|maintenance| maintenance.phase == ServicePhase::Restoring)?.pair()
+        self.cluster
+            .service()
+            .filter(|maintenance| maintenance.phase == ServicePhase::Restoring)?
+            .member_name()
     }
 
     pub(crate) fn status_layout_version(&self) -> Option<i64> {

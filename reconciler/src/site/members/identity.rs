@@ -51,14 +51,14 @@ pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<Node
     let maintenance = maintenance
         .filter(|maintenance| maintenance.moves_identity() && maintenance.successor_node.is_none())?;
     let replacement = maintenance.replacement.as_ref()?;
-    Some((maintenance.pair()?, replacement.old_node_id, replacement.new_node_id))
+    Some((maintenance.member_name()?, replacement.old_node_id, replacement.new_node_id))
 }
 
 /// The member whose role is moving to a successor, and that successor.
 pub fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
     let maintenance = input.observation.kubernetes.cluster.service();
     let maintenance = maintenance.filter(|maintenance| maintenance.moves_identity())?;
-    Some((maintenance.pair()?, maintenance.successor()?))
+    Some((maintenance.member_name()?, maintenance.successor()?))
 }
 
 /// The identity that currently holds the role during a replacement. A Node that is recreated meanwhile is claimed for it.

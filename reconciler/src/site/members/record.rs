@@ -31,7 +31,7 @@ pub struct Record {
 
 /// The records of the pool members, by name; `None` where the GarageNodes could not be read.
 pub fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<MemberName, Record>> {
-    read_some(kubernetes, GarageNode::pair)
+    read_some(kubernetes, GarageNode::pool_member)
 }
 
 /// The records of all storage members, those on claims included.

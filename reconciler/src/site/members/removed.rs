@@ -32,7 +32,7 @@ fn old_claims(view: &KubernetesView, member: &RemovedMember) -> Vec<String> {
 /// The members that are not run.
 pub(crate) fn excluded(view: &KubernetesView) -> BTreeSet<MemberName> {
     let with_claims = removed(view).iter().filter(|member| !old_claims(view, member).is_empty());
-    with_claims.filter_map(RemovedMember::pair).chain(view.cluster.excluded_members()).collect()
+    with_claims.filter_map(RemovedMember::member_name).chain(view.cluster.excluded_members()).collect()
 }
 
 /// Another member that names this claim.
@@ -70,7 +70,7 @@ pub(crate) fn in_the_way(view: &KubernetesView, name: &str) -> Option<Problem> {
 
 /// Whether this member is being removed, so that it is meant to have no role.
 pub(crate) fn is_leaving(view: &KubernetesView, member: &MemberName) -> bool {
-    view.cluster.removal_under_way().is_some_and(|removal| removal.pair().as_ref() == Some(member))
+    view.cluster.removal_under_way().is_some_and(|removal| removal.member_name().as_ref() == Some(member))
 }
 
 /// The identity whose removal was withdrawn, until it has its role again.
@@ -86,7 +86,8 @@ pub(crate) fn is_pod_leaving(view: &KubernetesView, pod: &Pod) -> bool {
 
 /// Names the removed members that the spec still describes.
 pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
-    let described = removed(view).iter().filter(|member| member.excluded).filter_map(RemovedMember::pair);
+    let described =
+        removed(view).iter().filter(|member| member.excluded).filter_map(RemovedMember::member_name);
     let described: BTreeSet<MemberName> = described.collect();
     if condition.is_true() && !described.is_empty() {
         let who = list(&described, "was", "were");

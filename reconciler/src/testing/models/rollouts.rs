@@ -98,7 +98,7 @@ fn at(tick: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + tick * TICK).unwrap())
 }
 
-fn pair(index: usize) -> MemberName {
+fn member_name(index: usize) -> MemberName {
     MemberName { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() }
 }
 
@@ -154,7 +154,7 @@ impl World {
     fn reads(&mut self, bug: Bug) {
         self.notice();
         let member = |(index, seen): (usize, &Seen)| Member {
-            pair: pair(index),
+            pair: member_name(index),
             pod: (seen.pod > 0).then(|| PodName { name: index.to_string(), uid: uid(index, seen.pod) }),
             is_current: seen.pod > 0 && seen.current,
             runs: seen.pod > 0,

@@ -10,7 +10,7 @@ use holdfast_crds::reports::status::Time;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::super::{Answers, Decision, Facts, OwnView, Runs, Storage, step};
+use super::super::{Answers, Decision, GatewayFacts, OwnView, Runs, Storage, step};
 use crate::act::Kind;
 use crate::garage::{Layout, NodeState};
 use crate::observe::{Observation, PeerView};
@@ -166,7 +166,7 @@ impl Site {
         );
         let named =
             previous.rollout.as_ref().and_then(|it| conflicts::live_pod(view, &it.member.as_ref()?.pod_uid));
-        let facts = Facts {
+        let facts = GatewayFacts {
             cluster: view.cluster.id().unwrap(),
             input: &input,
             named: named.map_or(NamedPod::Gone, |_| NamedPod::Cached { is_there: None }),

@@ -1,6 +1,5 @@
 //! A cordon on another member's Node announces a reboot or a drain. With this member stopped, that would cost the site its quorum.
 
-use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::reports::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::reports::status::ServicePhase as Phase;
 use holdfast_crds::text::list;

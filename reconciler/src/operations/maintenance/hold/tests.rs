@@ -14,7 +14,7 @@ fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-fn pair() -> MemberName {
+fn member_name() -> MemberName {
     MemberName { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
 }
 
@@ -23,7 +23,7 @@ fn whole() -> HoldFacts {
     HoldFacts {
         now: at(0),
         clock: None,
-        member: pair(),
+        member: member_name(),
         namespace: "objects".to_owned(),
         request: Annotation::Matches,
         kept: Ok(()),
@@ -48,7 +48,7 @@ fn whole() -> HoldFacts {
         shared_with: None,
         state: Ok(LiveState {
             switch: Switch::Label(ActivationLabel {
-                node: pair().node,
+                node: member_name().node,
                 uid: "node-uid".to_owned(),
                 resource_version: "7".to_owned(),
                 has_labels: true,
@@ -101,7 +101,7 @@ fn off() -> HoldFacts {
 }
 
 fn in_phase(phase: Phase) -> NodeLocalService {
-    let mut maintenance = begin(&pair(), at(-100));
+    let mut maintenance = begin(&member_name(), at(-100));
     maintenance.phase = phase;
     maintenance.garage_node_id = Some(OWN.parse().unwrap());
     maintenance.pod_uid = Some("pod-uid".to_owned());
@@ -152,7 +152,7 @@ fn each_precondition_that_fails_waits_with_its_own_reason_and_goes_on_when_it_is
 ) {
     let mut facts = whole();
     inject(&mut facts);
-    let waiting = plan(&facts, &begin(&pair(), at(-5)));
+    let waiting = plan(&facts, &begin(&member_name(), at(-5)));
     assert_eq!((reason(&waiting), phase(&waiting)), (expected, Phase::Waiting));
     assert_eq!(waiting.actions, []);
     assert_eq!(waiting.condition.as_ref().unwrap().status, ConditionStatus::False);
@@ -668,12 +668,12 @@ fn a_member_that_runs_on_a_wrong_disk_is_taken_out_of_service_without_a_proof() 
     (facts.proof, facts.health) = (Err("void".into()), Err("the member itself is down".into()));
     (facts.is_up, facts.own_served) = (Some(true), false);
     facts.other_identity = Some("0e".repeat(32).parse().unwrap());
-    let begun = plan(&facts, &begin(&pair(), at(-100)));
+    let begun = plan(&facts, &begin(&member_name(), at(-100)));
     assert_eq!(phase(&begun), Phase::Deactivating);
     let begun = begun.service.unwrap();
     assert!(removes_only_the_label(&plan(&facts, &begun).actions));
     facts.rest = Err("fast/kn-1 is down".into());
-    assert_eq!(reason(&plan(&facts, &begin(&pair(), at(-100)))), Reason::WaitingForHealth);
+    assert_eq!(reason(&plan(&facts, &begin(&member_name(), at(-100)))), Reason::WaitingForHealth);
 
     // Its metadata disk may be the only one that was changed: the other has what perhaps nobody else has.
     let unproven = NodeLocalService { phase: Phase::Terminating, ..begun.clone() };
@@ -707,7 +707,7 @@ fn with_one_copy_of_a_write_a_member_is_stopped_and_its_disk_is_not_safe() {
         facts.one_copy = one_copy;
         facts
     };
-    let mut maintenance = plan(&with(whole(), true), &begin(&pair(), at(-5))).service.unwrap();
+    let mut maintenance = plan(&with(whole(), true), &begin(&member_name(), at(-5))).service.unwrap();
     assert_eq!(maintenance.phase, Phase::Deactivating, "the machine may be serviced");
     for (one_copy, expected) in
         [(true, Phase::Terminating), (true, Phase::OutOfService), (false, Phase::OutOfService)]
@@ -744,7 +744,7 @@ fn a_member_that_serves_under_another_identity_is_not_stopped() {
     (facts.is_up, facts.own_served) = (Some(true), false);
     facts.other_identity = Some(OTHER.parse().unwrap());
     facts.other_serves = true;
-    let waits = plan(&facts, &begin(&pair(), at(-100)));
+    let waits = plan(&facts, &begin(&member_name(), at(-100)));
     assert_eq!((phase(&waits), reason(&waits)), (Phase::Waiting, Reason::WaitingForMembers));
     let reported = waits.condition.unwrap().message;
     assert!(reported.contains(&format!("node-local-replace-identity=fast/kn-3/{OWN}")), "{reported}");
@@ -791,7 +791,7 @@ fn faulty_member() -> HoldFacts {
 #[test]
 fn a_faulty_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_proof_of_the_others() {
     let mut facts = faulty_member();
-    let begun = plan(&facts, &begin(&pair(), at(-5)));
+    let begun = plan(&facts, &begin(&member_name(), at(-5)));
     assert_eq!((phase(&begun), begun.actions.len()), (Phase::Deactivating, 0), "{:?}", begun.condition);
     let maintenance = begun.service.unwrap();
     assert_eq!((maintenance.unverified, maintenance.proven), (Some(true), None));
@@ -841,14 +841,14 @@ fn a_faulty_member_that_nobody_acknowledged_waits_and_is_told_the_next_step() {
     let mut facts = faulty_member();
     for acknowledged in [None, Some(OTHER.parse().unwrap())] {
         facts.acknowledged = acknowledged;
-        let waits = plan(&facts, &begin(&pair(), at(-5)));
+        let waits = plan(&facts, &begin(&member_name(), at(-5)));
         assert_eq!((phase(&waits), waits.actions.len()), (Phase::Waiting, 0));
         let reported = waits.condition.unwrap().message;
         assert!(reported.contains("--unverified") && reported.contains(OWN), "{reported}");
     }
     // A member that is only not proven yet needs a proof and no way around it.
     facts.fault = None;
-    let reported = plan(&facts, &begin(&pair(), at(-5))).condition.unwrap().message;
+    let reported = plan(&facts, &begin(&member_name(), at(-5))).condition.unwrap().message;
     assert!(!reported.contains("unverified"), "{reported}");
 }
 
@@ -867,7 +867,7 @@ fn a_faulty_member_that_nobody_acknowledged_waits_and_is_told_the_next_step() {
 fn an_acknowledgement_relaxes_nothing_about_the_others(#[case] wrong: Break, #[case] expected: Reason) {
     let mut facts = faulty_member();
     wrong(&mut facts);
-    let waits = plan(&facts, &begin(&pair(), at(-5)));
+    let waits = plan(&facts, &begin(&member_name(), at(-5)));
     assert_eq!((reason(&waits), phase(&waits), waits.actions.len()), (expected, Phase::Waiting, 0));
     if facts.other_identity.is_none() {
         let mut announced = in_phase(Phase::Deactivating);
@@ -913,7 +913,7 @@ fn a_faulty_member_without_a_pod_is_held_and_kept_off_its_disk() {
     let mut facts = faulty_member();
     (facts.pods, facts.is_up) = (Ok(Vec::new()), Some(false));
     label(&mut facts).value = None;
-    let begun = plan(&facts, &begin(&pair(), at(-5)));
+    let begun = plan(&facts, &begin(&member_name(), at(-5)));
     assert_eq!(phase(&begun), Phase::Deactivating);
     let ending = plan(&facts, &begun.service.unwrap());
     assert_eq!(phase(&ending), Phase::Terminating);

@@ -93,7 +93,8 @@ fn successor(
         None => {
             let core = facts.garage.core.as_ref().ok()?;
             let waits = |maintenance: &&NodeLocalService| {
-                maintenance.phase == ServicePhase::Waiting && maintenance.pair().as_ref() == Some(&facts.pair)
+                maintenance.phase == ServicePhase::Waiting
+                    && maintenance.member_name().as_ref() == Some(&facts.pair)
             };
             let noted = previous.filter(waits);
             let noted = noted.and_then(NodeLocalService::successor);

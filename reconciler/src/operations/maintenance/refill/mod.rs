@@ -291,7 +291,7 @@ fn intent(
 }
 
 fn is_about(maintenance: &NodeLocalService, member: &MemberName) -> bool {
-    maintenance.pair().as_ref() == Some(member)
+    maintenance.member_name().as_ref() == Some(member)
 }
 
 fn begin(member: &MemberName, now: Time) -> NodeLocalService {

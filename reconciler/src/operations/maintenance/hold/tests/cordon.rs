@@ -37,7 +37,7 @@ fn an_unverified_hold_of_a_faulty_member_only_warns_of_a_cordon() {
     let mut facts = cordoned(whole());
     facts.acknowledged = facts.identity;
     (facts.fault, facts.proof) = (Some("this member fails its clients".into()), Err("void".into()));
-    let announced = plan(&facts, &begin(&pair(), at(-5)));
+    let announced = plan(&facts, &begin(&member_name(), at(-5)));
     assert_eq!(phase(&announced), Phase::Deactivating);
     let stopped = plan(&facts, announced.service.as_ref().unwrap());
     assert!(removes_only_the_label(&stopped.actions), "{:?}", stopped.actions);

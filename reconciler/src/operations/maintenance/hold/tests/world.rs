@@ -100,10 +100,12 @@ impl World {
         self.crashed = false;
         let over = |maintenance: &NodeLocalService| maintenance.phase == Phase::InService;
         let previous = match (&self.stored, self.request) {
-            (Some(maintenance), Annotation::Matches) if over(maintenance) => begin(&pair(), at(self.now)),
+            (Some(maintenance), Annotation::Matches) if over(maintenance) => {
+                begin(&member_name(), at(self.now))
+            }
             (Some(maintenance), _) if over(maintenance) => return false,
             (Some(maintenance), _) => maintenance.clone(),
-            (None, Annotation::Matches) => begin(&pair(), at(self.now)),
+            (None, Annotation::Matches) => begin(&member_name(), at(self.now)),
             (None, _) => return false,
         };
         let next = plan(&self.facts(), &previous);

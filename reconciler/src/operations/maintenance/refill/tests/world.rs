@@ -23,7 +23,7 @@ pub fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-pub fn pair() -> MemberName {
+pub fn member_name() -> MemberName {
     MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
 }
 
@@ -117,7 +117,7 @@ impl World {
         let current = self.status == request.old_node_id && self.pin == request.old_node_id;
         Facts {
             now: at(self.now),
-            pair: pair(),
+            pair: member_name(),
             request: self.asked.then_some(request),
             allowed: if current { Ok(()) } else { Err("V5: another identity".to_owned()) },
             free: Ok(()),

@@ -74,9 +74,9 @@ impl Stopped<'_> {
     pub fn has_ended(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Error> {
         let (cluster, arguments) = (&self.site.cluster, self.site.arguments());
         let refuse = |what: String| Err(Error::refused(what));
-        let maintenance = cluster
-            .service()
-            .filter(|maintenance| maintenance.pair().as_ref() == Some(member) && is_hold_requested(cluster));
+        let maintenance = cluster.service().filter(|maintenance| {
+            maintenance.member_name().as_ref() == Some(member) && is_hold_requested(cluster)
+        });
         let Some(maintenance) = maintenance else {
             return refuse(format!(
                 "{member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{arguments} {member}` (with \

@@ -114,7 +114,7 @@ fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLo
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
 pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
     let maintenance =
-        site.cluster.service().filter(|maintenance| maintenance.pair().as_ref() == Some(member));
+        site.cluster.service().filter(|maintenance| maintenance.member_name().as_ref() == Some(member));
     if maintenance
         .is_some_and(|maintenance: &NodeLocalService| maintenance.phase == ServicePhase::OutOfService)
         && is_hold_requested(&site.cluster)
