@@ -14,6 +14,7 @@ const NEARLY: u64 = 90;
 const REACHED: u64 = 99;
 
 /// The content and the quotas of a bucket, as Garage reported them.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -23,10 +24,8 @@ pub struct Usage {
     /// The number of objects.
     pub objects: u64,
     /// The size quota.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_size_bytes: Option<u64>,
     /// The object quota.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_objects: Option<u64>,
 }
 

@@ -24,68 +24,49 @@ use crate::storage::claims::GroupMember;
 use crate::text::units::Quantity;
 
 /// The observed state of a GarageCluster. It is the same in both versions.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GarageClusterStatus {
     /// `Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The number of nodes in all tiers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,
     /// The number of ready nodes in all tiers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_replicas: Option<i32>,
     /// The replica count for the scale subresource.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_replicas: Option<i32>,
     /// Label selector of the Pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
     /// The label selector for the scale subresource.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_selector: Option<String>,
     /// The number of storage nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_replicas: Option<i32>,
     /// The number of ready storage nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_ready_replicas: Option<i32>,
     /// The number of gateway nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_replicas: Option<i32>,
     /// The number of ready gateway nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_ready_replicas: Option<i32>,
     /// Garage's identifier for the cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// The running Garage build.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_info: Option<BuildInfo>,
     /// The current layout version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<i64>,
     /// The number of nodes that are being drained. Written only by another operator.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draining_nodes: Option<i64>,
     /// The generation that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The cluster's health, as reported by Garage.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthStatus>,
     /// Disk usage.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_stats: Option<StorageStats>,
     /// Garage's layout versions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_history: Option<LayoutHistoryStatus>,
     /// The addresses of the APIs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<EndpointsStatus>,
     /// A one-sentence description of a problem with the layout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_diagnosis: Option<String>,
     /// Another operator's factor migration. This operator only reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,32 +81,25 @@ pub struct GarageClusterStatus {
     #[schemars(schema_with = "schema::object")]
     pub storage_rollout: Option<Value>,
     /// The number of blocks with resync errors. Set only if every storage node responded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_errors: Option<i32>,
     /// The number of blocks in resync queues. Set only if every storage node responded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resync_queue_length: Option<i64>,
     /// A sample of the blocks with errors. Set only if every storage node responded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_error_details: Option<BlockErrorDetails>,
     /// The proof that every object is on every node that should hold it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
     /// The current or last proof that reads the content of every block.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "content::read")]
     pub content_proof: Option<ContentProof>,
     /// The current or last change of the replication factor.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub factor_change: Option<FactorChange>,
     /// The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "health::read")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub member_health: Vec<MemberHealth>,
     /// The current or last hold or replacement of a pool member.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_local_service: Option<NodeLocalService>,
     /// Requests that have no effect although their annotation may remain.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spent_requests: Option<SpentRequests>,
     /// Whether every storage node has caught up on the writes that it missed while it was down.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "disruption::read")]
@@ -162,10 +136,8 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,
     /// The database engine, replication factor and consistency modes that the pools' members run with.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_config: Option<RunningConfig>,
     /// Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs_claim_members: Option<bool>,
     /// The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -187,65 +159,53 @@ pub struct BuildInfo {
 }
 
 /// `status.health`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthStatus {
     /// The health status that Garage reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
     /// Whether the status is `healthy`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
     /// Whether requests are served.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<bool>,
     /// The number of nodes that Garage knows.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_nodes: Option<i64>,
     /// The number of connected nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connected_nodes: Option<i64>,
     /// The number of storage nodes in the active layout versions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<i64>,
     /// The number of storage nodes that are up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes_ok: Option<i64>,
     /// The number of partitions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,
     /// The number of partitions that have a quorum.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions_quorum: Option<i64>,
     /// The number of partitions with all their nodes up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions_all_ok: Option<i64>,
 }
 
 /// `status.storageStats`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageStats {
     /// Total bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_capacity: Option<Quantity>,
     /// Used bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_capacity: Option<Quantity>,
     /// Free bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_capacity: Option<Quantity>,
 }
 
 /// `status.layoutHistory`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayoutHistoryStatus {
     /// The current version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_version: Option<i64>,
     /// Lowest version that every node acknowledged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_ack: Option<i64>,
     /// The layout versions that Garage reports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -254,47 +214,41 @@ pub struct LayoutHistoryStatus {
 }
 
 /// One layout version.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayoutHistoryVersion {
     /// The version number.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
     /// The status that Garage reports for this version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
     /// The number of storage nodes in this version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<i64>,
     /// The number of gateways in this version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_nodes: Option<i64>,
 }
 
 /// `status.endpoints`: `<service>.<namespace>.svc.<cluster domain>:<port>`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointsStatus {
     /// The address of the S3 API.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<String>,
     /// The address of the Admin API.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<String>,
     /// The RPC address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc: Option<String>,
 }
 
 /// `status.blockErrorDetails`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockErrorDetails {
     /// The number of blocks with errors.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<i32>,
     /// When the last error occurred.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error_at: Option<Time>,
     /// The blocks with the most errors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -302,23 +256,19 @@ pub struct BlockErrorDetails {
 }
 
 /// A block with resync errors.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockError {
     /// The block's hash.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_hash: Option<String>,
     /// The number of failed attempts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_count: Option<i32>,
     /// The last error that Garage reported.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// The time of the last attempt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_attempt: Option<Time>,
     /// The time of the next attempt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry: Option<Time>,
 }
 

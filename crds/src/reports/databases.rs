@@ -7,16 +7,15 @@ use crate::ids::NodeId;
 use crate::reports::status::Time;
 
 /// One local storage node's metadata database.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseRecord {
     /// The node's identity.
     pub node_id: NodeId,
     /// Its last intact state, with approximate counts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub intact: Option<DatabaseState>,
     /// Bytes in use on its data disk at that time.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub data_used: Option<i64>,
     /// The exact counts as last seen.
@@ -24,16 +23,15 @@ pub struct DatabaseRecord {
     #[schemars(schema_with = "crate::resources::schema::object")]
     pub latest: Option<Counts>,
     /// Set while its metadata may be lost.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub suspected_loss: Option<SuspectedLoss>,
 }
 
 /// The engine and size of a metadata database.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseState {
     /// `lmdb`, `sqlite` or `fjall`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub engine: Option<String>,
     /// The number of blocks that the database knows.
@@ -43,12 +41,12 @@ pub struct DatabaseState {
     #[schemars(range(min = 0))]
     pub block_refs: i64,
     /// Identifies the Garage process.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub process: Option<String>,
 }
 
 /// What one Garage process last reported. The first report of the next process is compared with it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Counts {
@@ -59,10 +57,8 @@ pub struct Counts {
     /// References to blocks.
     pub refs: i64,
     /// Bytes in use on the data file system, unless it may hold other files.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<i64>,
     /// Since when this process seems to report less. The counts follow once a restart would have shown.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub lower_since: Option<Time>,
 }
 

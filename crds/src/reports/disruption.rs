@@ -15,19 +15,17 @@ pub fn run_hash(pod_uid: &str, restarts: impl std::fmt::Display, boot_id: &str) 
 }
 
 /// The state that the `DisruptionAllowed` condition keeps between reconciliations.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Disruption {
     /// The current phase of catching up.
     pub phase: DisruptionPhase,
     /// When this phase started. Unset while blocks are missing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// The node that was most recently down or missed data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_id: Option<NodeId>,
     /// When that was first observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disturbed_at: Option<Time>,
     /// Nodes that have not yet been observed to complete this phase.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -38,16 +36,12 @@ pub struct Disruption {
     #[schemars(schema_with = "schema::map_of::<String>", extend("maxProperties" = 256))]
     pub runs: BTreeMap<NodeId, String>,
     /// The total table sync errors of all nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_errors: Option<i64>,
     /// The number of failed table sync calls, if the nodes report it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_sync_calls: Option<i64>,
     /// The number of writes that local nodes missed, if the nodes report it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_writes: Option<i64>,
     /// Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology_hash: Option<String>,
 }
 

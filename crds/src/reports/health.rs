@@ -17,6 +17,7 @@ pub const SCRUB_WORKER: &str = "Block scrub worker";
 pub const NEARLY_FULL_PERCENT: u64 = 80;
 
 /// The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberHealth {
@@ -25,26 +26,20 @@ pub struct MemberHealth {
     /// Whether the node responded to the last poll. If not, the other fields keep their previous values.
     pub observed: bool,
     /// The number of corrupt blocks that reads and scrubs have found on this identity. It is approximate, and never falls.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub corrupt_blocks: Option<i64>,
     /// When that number was last seen to rise.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_corruption_at: Option<Time>,
     /// The internal state that carries that number across a restart of Garage.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub counters: Option<CorruptionCounters>,
     /// What the node's scrub worker is doing.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub scrub: Option<ScrubState>,
     /// When the last scrub completed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_scrub_at: Option<Time>,
     /// Whether Garage reports that it has never completed a scrub.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub never_scrubbed: bool,
     /// Since when the node has been observed without a completed scrub.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub unscrubbed_since: Option<Time>,
     /// The background workers that keep failing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -17,6 +17,7 @@ pub const NONE_TAKEN: &str = "this site takes no metadata snapshots: set spec.st
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(600);
 
 /// A member's automatic metadata snapshots.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshots {
@@ -25,10 +26,8 @@ pub struct Snapshots {
     /// Whether they are taken.
     pub state: SnapshotState,
     /// When the last one was taken. Garage reports only the next, so this can be early by a fifth of the interval. Unset if unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_at: Option<Time>,
     /// When the next one is due.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
 }
 

@@ -118,16 +118,15 @@ pub struct GarageNodeSpec {
 }
 
 /// `spec.clusterRef`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
     /// The name of the GarageCluster.
     pub name: String,
     /// The namespace of the GarageCluster. Must be the GarageNode's own namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Not supported. Do not set it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config_secret_ref: Option<SecretKeyRef>,
 }
 
@@ -142,13 +141,13 @@ pub enum Backing {
 }
 
 /// `spec.external`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalNode {
     /// The node's address.
     pub address: String,
     /// The node's RPC port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3901))]
     pub port: Option<i32>,
     /// Not supported. Do not set it.
@@ -187,6 +186,7 @@ fn node_storage(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
 }
 
 /// The observed state of a GarageNode.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GarageNodeStatus {
@@ -199,44 +199,33 @@ pub struct GarageNodeStatus {
     #[schemars(with = "Option<String>")]
     pub node_id: Option<NodeId>,
     /// The zone of the node's role.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// The UID of the Pod that reported the identity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_pod_uid: Option<String>,
     /// The UID of the last Pod in which Garage was started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_pod_uid: Option<String>,
     /// The UID of a Pod that had not started Garage when the previous process was known to have exited.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_pod_uid: Option<String>,
     /// The node's RPC address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The Kubernetes Node on which a member on claims runs, or last ran.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes_node: Option<String>,
     /// The Kubernetes Node on which the recorded identity last ran. It differs from `kubernetesNode` while the member runs on new disks
     /// elsewhere.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_node: Option<String>,
     /// For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
     #[serde(default, skip_serializing_if = "BoundVolumes::is_empty")]
     pub bound_volumes: BoundVolumes,
     /// The node's host name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// Garage's version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The newest Garage version that has run on the node's disks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_version: Option<String>,
     /// The tags of the node's role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
     /// The phase, such as `Pending`, `Ready`, `Failed` or `Deleting`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// Whether the node has a role. Always set.
     #[serde(default)]
@@ -247,35 +236,26 @@ pub struct GarageNodeStatus {
     #[schemars(with = "Option<bool>")]
     pub connected: bool,
     /// The layout version in which the node was observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<i64>,
     /// The generation that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Written only by another operator.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_deletion_request_generation: Option<i64>,
     /// The name and UID of each claim, as garage-operator records them. It is not in the schema, which preserves unknown fields.
     #[serde(default, rename = "managedPVCs", skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub managed_pvcs: Option<Value>,
     /// The number of partitions that the node stores.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,
     /// When Garage last saw the node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_seen: Option<Time>,
     /// Usage of the data file system.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_partition: Option<PartitionStatus>,
     /// Usage of the metadata file system.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_partition: Option<PartitionStatus>,
     /// Set while the node lacks many blocks. Records the Garage settings that the operator changed for the refill.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill: Option<Refill>,
     /// The node's automatic metadata snapshots. Unset until Garage has reported them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<Snapshots>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -326,17 +306,15 @@ impl ChangedVariable {
 }
 
 /// Usage of a file system.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionStatus {
     /// Free bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<Quantity>,
     /// Total bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<Quantity>,
     /// Percent used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_percent: Option<i32>,
 }
 

@@ -135,35 +135,27 @@ pub struct GarageClusterSpec {
 }
 
 /// `spec.storage`: volumes of the flat tier.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageSpec {
     /// Metadata volume.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<VolumeSpec>,
     /// Data volume.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<VolumeSpec>,
     /// The RPC address that a node advertises to its peers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
     /// Whether layout roles follow the spec. Accepts any value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_policy: Option<String>,
     /// The directory for metadata snapshots.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_snapshots_dir: Option<String>,
     /// The interval between metadata snapshots: `6h` on a new site, none if empty.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_auto_snapshot_interval: Option<String>,
     /// Whether Garage calls fsync after metadata writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_fsync: Option<bool>,
     /// Whether Garage calls fsync after data writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_fsync: Option<bool>,
     /// The retention policy for PersistentVolumeClaims.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
     /// Environment variables for the garage container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

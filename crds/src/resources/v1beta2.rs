@@ -23,6 +23,7 @@ pub use crate::resources::spec::*;
 use crate::text::units::Quantity;
 
 /// The desired state of a GarageCluster.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "garage.rajsingh.info", version = "v1beta2", kind = "GarageCluster", namespaced)]
 #[kube(status = "GarageClusterStatus", shortname = "gc", derive = "PartialEq")]
@@ -39,65 +40,46 @@ use crate::text::units::Quantity;
 ]))]
 pub struct GarageClusterSpec {
     /// The Garage container image.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// The image repository, used with the default tag when `image` is not set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
     /// The image pull policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "IfNotPresent"))]
     pub image_pull_policy: Option<String>,
     /// Secrets for pulling the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalSecretRef>,
     /// The ServiceAccount of the Pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
     /// The zone of the layout roles. Defaults to `default`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// Takes the zone from a label of the Kubernetes Node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_from: Option<ZoneFrom>,
     /// The storage tier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageTier>,
     /// The gateways: nodes that serve clients and store no objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<GatewayTier>,
     /// Replication settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<ReplicationSpec>,
     /// RPC and Service settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkSpec>,
     /// S3 API settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3_api: Option<S3ApiSpec>,
     /// K2V API settings. The API is served only if this is set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k2v_api: Option<K2vApiSpec>,
     /// Settings for bucket websites.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_api: Option<WebApiSpec>,
     /// Admin API settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminSpec>,
     /// Metadata database settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<DatabaseSpec>,
     /// Block storage settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocks: Option<BlocksSpec>,
     /// Peer discovery settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoverySpec>,
     /// Security settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecuritySpec>,
     /// Logging settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logging: Option<LoggingSpec>,
     /// The endpoint at which other sites reach the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -107,75 +89,58 @@ pub struct GarageClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remote_clusters: Vec<RemoteCluster>,
     /// Layout management settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_management: Option<LayoutManagement>,
     /// Whether layout roles follow the spec (`Auto`) or are assigned manually (`Manual`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Auto"))]
     pub layout_policy: Option<LayoutPolicy>,
     /// What happens to the layout roles when the cluster is deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
     /// Tags added to every layout role, after the computed tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_node_tags: Vec<String>,
     /// Makes this object a handle for, or a gateway of, another cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect_to: Option<ConnectTo>,
     /// Monitoring settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub monitoring: Option<Value>,
     /// Maintenance settings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceSpec>,
     /// How spec changes are rolled out to pool members.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_strategy: Option<UpdateStrategy>,
     /// Garage's worker variables.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<WorkersSpec>,
 }
 
 /// `spec.storage`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageTier {
     /// The number of nodes in the default storage group. Defaults to 3. Set it to 0 if the site has only pools.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3))]
     #[schemars(range(min = 0))]
     pub replicas: Option<i32>,
     /// Metadata volume of the default group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<VolumeSpec>,
     /// Data volume of the default group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<VolumeSpec>,
     /// The RPC address that a node of the default group advertises to its peers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
     /// The directory for metadata snapshots.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_snapshots_dir: Option<String>,
     /// The interval between metadata snapshots: `6h` on a new site, none if empty.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_auto_snapshot_interval: Option<String>,
     /// Whether Garage calls fsync after metadata writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_fsync: Option<bool>,
     /// Whether Garage calls fsync after data writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_fsync: Option<bool>,
     /// The retention policy for PersistentVolumeClaims.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
     /// The percentage of each disk that is excluded from the role's capacity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 50))]
     pub capacity_reserve_percent: Option<i32>,
     /// The PodDisruptionBudget of this tier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
     /// Whether layout roles follow the spec. Conversion keeps any value that was set through v1beta1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -313,25 +278,21 @@ pub struct PoolPodTemplate {
 }
 
 /// `spec.gateway`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayTier {
     /// The number of gateway nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 2))]
     #[schemars(range(min = 0))]
     pub replicas: Option<i32>,
     /// The RPC address that a gateway advertises to its peers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
     /// The metadata volume of the gateways.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<VolumeSpec>,
     /// The retention policy for PersistentVolumeClaims.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
     /// The PodDisruptionBudget of this tier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
     /// The readiness probe of the gateways.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,7 @@ use crate::ids::NodeId;
 use crate::reports::status::Time;
 
 /// A scrub of each storage node, one at a time, and then a proof of redundancy.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ContentProof {
@@ -16,13 +17,10 @@ pub struct ContentProof {
     /// When it started.
     pub started_at: Time,
     /// When the last of its scrubs ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub scrubbed_at: Option<Time>,
     /// When the proof of redundancy after the scrubs completed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// The scrub that is running.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<Scrub>,
     /// The storage nodes, sorted by node ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -57,25 +55,21 @@ pub struct Scrub {
 }
 
 /// The part of one storage node.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeContent {
     /// The node's identity.
     pub node_id: NodeId,
     /// Its count of corrupt blocks when the proof started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub corrupt_before: Option<i64>,
     /// The corrupt blocks that were found on it during the proof.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub corrupt_blocks: Option<i64>,
     /// When the scrub that counts began.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
     /// When its scrub ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
     /// Why not all of its blocks were read.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 

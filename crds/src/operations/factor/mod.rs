@@ -50,6 +50,7 @@ impl fmt::Display for FactorRequest {
 }
 
 /// The current or last change of the replication factor.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FactorChange {
@@ -66,10 +67,8 @@ pub struct FactorChange {
     /// When progress was last observed.
     pub progress_at: Time,
     /// When the members were told to stop serving clients.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_at: Option<Time>,
     /// When they served clients again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub opened_at: Option<Time>,
     /// What the operator needs to resume.
     #[serde(default)]
@@ -135,6 +134,7 @@ impl fmt::Display for FactorPhase {
 }
 
 /// `factorChange.evidence`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FactorEvidence {
@@ -142,19 +142,14 @@ pub struct FactorEvidence {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<FactorMember>,
     /// The version of the old layout.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub old_layout_version: Option<u64>,
     /// The zone redundancy of the old layout, unless it was the maximum.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_zones: Option<u32>,
     /// How many members had each acknowledged write under the old factor.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub old_copies: Option<u8>,
     /// The node that was asked to apply the new layout.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_on: Option<NodeId>,
     /// The evidence of the metadata sync.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sync: Option<SyncRound>,
     /// The GarageCluster was created with the request, on disks that exist. The change may be at any step, or long finished.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -165,6 +160,7 @@ pub struct FactorEvidence {
 }
 
 /// A member and its role in the new layout.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FactorMember {
@@ -181,13 +177,10 @@ pub struct FactorMember {
     /// It has no role in the old layout.
     pub is_new: bool,
     /// When its metadata snapshot completed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_at: Option<Time>,
     /// The size of its tables under the old layout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rows: Option<Rows>,
     /// Identifies its process when the new layout was applied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
 }
 
@@ -208,6 +201,7 @@ impl fmt::Display for Rows {
 }
 
 /// A period in which no member has restarted and no table sync has failed.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SyncRound {
@@ -216,10 +210,8 @@ pub struct SyncRound {
     /// An earlier period ended, so the sync that the new layout started may have missed a member.
     pub is_repeated: bool,
     /// When every member had accepted a tables repair.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub repaired_at: Option<Time>,
     /// Since when no member has been syncing.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_since: Option<Time>,
     /// A digest of the table sizes and queues, which shows progress.
     pub sizes: String,

@@ -24,6 +24,7 @@ pub const ALWAYS: &str = "always";
 pub const PROOF_SECONDS: i64 = 24 * 3600;
 
 /// `status.federation`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -38,18 +39,16 @@ pub struct Federation {
     #[schemars(schema_with = "schema::objects")]
     pub others: Vec<SiteReport>,
     /// Since when this site has allowed no disruption. Unset while it may allow one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub closed_since: Option<Time>,
     /// What became of the value of `request-turn`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_turn: Option<RequestedTurn>,
     /// A List of the external GarageNodes that the Writer needs for the members of this site.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub for_writer: Option<Value>,
 }
 
 /// One site's entry in the ledger. Other releases read it too, so unknown fields are ignored.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -64,12 +63,10 @@ pub struct SiteReport {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub zones: BTreeSet<String>,
     /// Its `siteRole`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<SiteRole>,
     /// Rises with each new report.
     pub sequence: i64,
     /// When it was made, by that site's clock.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reported_at: Option<Time>,
     /// The identities of its members.
     pub nodes: BTreeSet<NodeId>,
@@ -85,16 +82,13 @@ pub struct SiteReport {
     /// It sees every storage node up, and its members have caught up.
     pub caught_up: bool,
     /// When its valid proof was completed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
     /// The storage nodes that one of its members does not see, and its members that may have lost their metadata.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub doubted_nodes: BTreeSet<NodeId>,
     /// Since when its disk replacement has needed a proof of every site.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_proofs_since: Option<Time>,
     /// The turn that it asks for or has.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub turn: Option<Turn>,
     /// The IDs of the other sites' requests for which it has voted.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -103,10 +97,8 @@ pub struct SiteReport {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub skips: BTreeSet<String>,
     /// The change of identity that it needs from the Writer.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub swap: Option<Swap>,
     /// Why it, the Writer, has not made such a change.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
     /// The changes that the roles of its gateways need from the Writer.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -18,6 +18,7 @@ pub const LIMIT: usize = 50;
 pub(crate) const DEFAULT_REPLICAS: i32 = 2;
 
 /// `status.gateways`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -29,10 +30,8 @@ pub struct Gateways {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<OwnRole>,
     /// The rollout to the gateways.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<MemberRollout>,
     /// The generation for which the operator runs no gateway, because an earlier release ignored them.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dormant_generation: Option<i64>,
 }
 

@@ -79,6 +79,7 @@ pub enum Stage {
 }
 
 /// An operation that has not ended.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -88,10 +89,8 @@ pub struct Activity {
     /// How far it is.
     pub stage: Stage,
     /// The member that it is about.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
     /// The operation of which it is a step.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<Kind>,
     /// The phase or the step in its record. Empty without one.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -99,7 +98,6 @@ pub struct Activity {
     /// What is happening, as a clause.
     pub what: String,
     /// When it, or one of its steps, last made progress.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub progress_at: Option<Time>,
     /// It cannot continue until a proof has completed.
     #[serde(skip)]

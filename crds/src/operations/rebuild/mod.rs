@@ -18,24 +18,21 @@ use crate::resources::v1beta2::GarageCluster;
 use crate::storage::claims::{self, Claim, Volumes};
 
 /// The current or last rolling rebuild.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRebuild {
     /// The token of its request. Unset if it was withdrawn.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_token: Option<String>,
     /// The database engine that the members get.
     pub engine: String,
     /// The generation that it rolls out.
     pub generation: i64,
     /// The engine, the storage classes and the sizes that it leads to. Unset if an earlier release began it, whose plugin took the steps.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// When it last made progress. Unset unless it is running.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_at: Option<Time>,
     /// When it completed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// The identities that it replaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -47,10 +44,8 @@ pub struct MemberRebuild {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remaining: Vec<String>,
     /// The member that is being rebuilt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     /// The turn that may begin now.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Turn>,
 }
 

@@ -21,6 +21,7 @@ use crate::resources::v1beta2::GarageCluster;
 pub const MAX_REMOVED: usize = 256;
 
 /// The removal of storage members.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRemoval {
@@ -30,10 +31,8 @@ pub struct MemberRemoval {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored_requests: Vec<Request>,
     /// The number of zones that the spec or the layout requires.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_zones: Option<i32>,
     /// The current or last removal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<Removal>,
     /// Members that were removed, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -41,6 +40,7 @@ pub struct MemberRemoval {
 }
 
 /// The removal of one member.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Removal {
@@ -49,32 +49,24 @@ pub struct Removal {
     /// The name of its GarageNode.
     pub garage_node: String,
     /// Its identity. Unset if it never recorded one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_id: Option<NodeId>,
     /// The UID of the Pod that served clients when the removal began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
     /// The current phase.
     pub phase: RemovalPhase,
     /// When this phase started.
     pub since: Time,
     /// The layout version without its role.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
     /// When the operator last asked Garage to skip the dead identity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped_at: Option<Time>,
     /// Since when the member's tables have been empty.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub emptied_at: Option<Time>,
     /// Only a proof that started at or after this time counts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof_after: Option<Time>,
     /// The rows or blocks that it has yet to hand over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<i64>,
     /// When `remaining` was last recorded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_at: Option<Time>,
 }
 

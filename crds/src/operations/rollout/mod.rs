@@ -7,6 +7,7 @@ use crate::ids::{MemberName, NodeId};
 use crate::reports::status::Time;
 
 /// The state that a rollout keeps between reconciliations.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRollout {
@@ -15,22 +16,16 @@ pub struct MemberRollout {
     /// The newest `metadata.generation` seen. A newer `status.observedGeneration` is from another release or operator.
     pub observed_generation: i64,
     /// A digest of the hand-written GarageNodes' generations. A change starts a rollout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled_nodes: Option<String>,
     /// A keyed digest of the tokens, or `Changed` during their rollout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled_tokens: Option<String>,
     /// The latest time in the annotation `restart-at` that has come. Members with older Pods are restarted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart_at: Option<Time>,
     /// When the rollout started or last finished a member. Unset if there is no rollout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// The member that is being restarted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<RenewedMember>,
     /// The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prepared_image: Option<String>,
     /// The latest metadata snapshot of each member that has yet to start another Garage version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -73,6 +73,7 @@ impl JsonSchema for Time {
 }
 
 /// `status.nodeLocalService`: a hold or a replacement.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLocalService {
@@ -81,69 +82,50 @@ pub struct NodeLocalService {
     /// The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
     pub kubernetes_node: String,
     /// The GarageNode of a member on claims.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub garage_node: Option<String>,
     /// The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).
     pub operation: ServiceOperation,
     /// The current phase of the operation.
     pub phase: ServicePhase,
     /// The member's identity.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub garage_node_id: Option<NodeId>,
     /// The UID of the member's Pod.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
     /// When the request was accepted.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
     /// When this phase started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub phase_started_at: Option<Time>,
     /// When the disk became safe to touch.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_since: Option<Time>,
     /// When the Pod was first seen gone while its Node was not Ready.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub termination_unconfirmed_since: Option<Time>,
     /// How often another client restored the activation label.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub activation_returns: Option<i32>,
     /// Whether the activation label was present at any time since the hold was requested. If so, the operator restores it if it
     /// disappears before the hold begins.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub activation_seen: Option<bool>,
     /// Since when every node has reported the returned member as up.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub returned_at: Option<Time>,
     /// The different identity that the member started with, on a disk that is not its own.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub returned_as: Option<NodeId>,
     /// Whether the hold began with a valid proof and the member has not served requests since. The disk is never safe to touch
     /// otherwise.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub proven: Option<bool>,
     /// Whether the hold began with an acknowledgement instead of a proof.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub unverified: Option<bool>,
     /// When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub process_ended_at: Option<Time>,
     /// The boot ID of the Node while that process ran.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub boot_id: Option<String>,
     /// The number of writes that the other members had missed at the last poll, as counted by them since each started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub missed_writes: Option<i64>,
     /// When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_at: Option<Time>,
     /// The details of a replacement.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub replacement: Option<Replacement>,
     /// The Kubernetes Node of the same pool that takes over the role, if the member's own Node is gone.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub successor_node: Option<String>,
 }
 
@@ -195,19 +177,17 @@ impl NodeLocalService {
 
 /// `status.spentRequests`: requests that have no effect although their annotation may remain. Reapplying a manifest from Git,
 /// or recreating the cluster from it, must not start a hold or a replacement.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpentRequests {
     /// The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
     /// removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_service: Option<String>,
     /// The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
     /// removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_identity: Option<String>,
     /// The last completed replacement, as `pool/kubernetes-node/old-id`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_replacement: Option<String>,
     /// Identities that were replaced. Their disks are outdated, so they do not start, and get no role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -287,24 +267,20 @@ pub enum ServicePhase {
 }
 
 /// `nodeLocalService.replacement`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replacement {
     /// The identity that is being replaced.
     pub old_node_id: NodeId,
     /// The new identity.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub new_node_id: Option<NodeId>,
     /// The layout version before the replacement.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub base_layout_version: Option<LayoutVersion>,
     /// The layout version that applies the replacement.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
     /// When the dead identity was skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub skipped_at: Option<Time>,
     /// When the replacement completed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
 }

@@ -12,33 +12,27 @@ use crate::reports::databases::DatabaseRecord;
 use crate::resources::schema;
 
 /// `status.redundancy`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Redundancy {
     /// Whether every storage role of the layout is local to this site.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub scope: Option<Scope>,
     /// Counts of the current layout's storage roles.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<StorageNodes>,
     /// The proof. Unset while the reason is `SiteRoleUnset`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
     /// The state of automatic proofs. Set only if the spec has an interval, a schedule or `afterOutage`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
     /// When `nodes` was last updated.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub progress_observed_at: Option<Time>,
     /// When the remaining work last decreased. Updated at most every 60 seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_progress_at: Option<Time>,
     /// Nodes that the proof has deferred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub deferred_nodes: Vec<DeferredNode>,
     /// Repairs observed on other sites. Set only on federated sites.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub coordination: Option<Coordination>,
     /// Progress per node, sorted by node ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -51,26 +45,21 @@ pub struct Redundancy {
 }
 
 /// The state of automatic proofs.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
     /// The interval or schedule from which `nextAt` was computed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cadence: Option<String>,
     /// When the next scheduled proof is due. A time that has passed stays until a proof completes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
     /// When an outage invalidated the last proof. A proof is due until one completes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub outage_at: Option<Time>,
     /// Since when every storage node has been up, without a restart, maintenance or an unmet precondition.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub steady_since: Option<Time>,
     /// Why a proof that is due does not start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
     /// Why the interval or schedule cannot be used. It then starts no proof.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
@@ -140,6 +129,7 @@ pub enum DeferReason {
 }
 
 /// `status.redundancy.coordination`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Coordination {
@@ -148,14 +138,13 @@ pub struct Coordination {
     #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
     pub remote_repair_worker_ids: BTreeMap<NodeId, i64>,
     /// When another site's proof was last active. Updated at most every 60 seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_remote_repair_at: Option<Time>,
     /// The node on which that activity was observed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_remote_repair_node_id: Option<NodeId>,
 }
 
 /// The progress of one node. A counter that was never observed is unset, not 0.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRedundancy {
@@ -164,99 +153,76 @@ pub struct NodeRedundancy {
     /// Whether the node responded to the last poll. If not, its counters keep their previous values.
     pub observed: bool,
     /// The number of blocks in the resync queue, including delayed rechecks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub resync_queue_length: Option<i64>,
     /// Whether every enabled resync worker is idle.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub resync_idle: Option<bool>,
     /// The number of blocks with resync errors.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub block_errors: Option<i32>,
     /// The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub metadata_sync_partitions: Option<i32>,
     /// The total length of the five tables' Merkle and insert queues.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub metadata_queue_length: Option<i64>,
     /// The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub block_repair_progress: Option<String>,
     /// When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub no_room_seen_at: Option<Time>,
     /// The number of writes that the node missed, as counted by this site's nodes since each started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub missed_writes: Option<i64>,
     /// The number of missing blocks that the node has fetched since it started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub fetched_blocks: Option<i64>,
 }
 
 /// `status.redundancy.verification`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Verification {
     /// The current phase of the proof.
     pub phase: Phase,
     /// What started the proof.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
     /// When the proof started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
     /// When this phase started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub phase_started_at: Option<Time>,
     /// When a proof last completed. It is kept when the proof becomes invalid.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
     /// No block scan of this proof began before this time.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_scan_at: Option<Time>,
     /// This proof made no progress for a day, so it starts again when it can continue.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expired: Option<bool>,
     /// The layout version that the proof or baseline applies to.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
     /// Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
     /// parameters.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9a-f]{64}$"))]
     pub topology_hash: Option<String>,
     /// The last `verify-redundancy` token that the operator handled.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub request_token: Option<String>,
     /// The node that is being repaired.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub current_node_id: Option<NodeId>,
     /// Nodes that have completed both the tables repair and the blocks repair.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub completed_node_ids: BTreeSet<NodeId>,
     /// The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub without_node_id: Option<NodeId>,
     /// When all other members were verified to have all data that any of them references.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub others_verified_at: Option<Time>,
     /// Whether every storage node was verified since the last layout change or maintenance.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub was_whole: Option<bool>,
     /// The member that was last under maintenance or suspected of lost metadata.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub serviced_node_id: Option<NodeId>,
     /// Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
     /// others lack nothing that only its disk references.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub others_were_whole: Option<bool>,
     /// The internal state of the running proof. If its format is not recognized, the proof restarts.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_evidence")]
@@ -319,6 +285,7 @@ fn read_evidence<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Op
 }
 
 /// `verification.evidence`. An unrecognized shape restarts the proof.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Evidence {
@@ -328,33 +295,25 @@ pub struct Evidence {
     #[schemars(skip)]
     pub unrecognized: bool,
     /// The current node's stage.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub node_stage: Option<NodeStage>,
     /// When the stage's repair was launched.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub stage_launched_at: Option<Time>,
     /// The highest worker ID before the repair was launched.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub worker_baseline: Option<i64>,
     /// `errors` of the five sync workers before the launch, by worker name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::counters")]
     pub sync_error_baselines: BTreeMap<String, i64>,
     /// The time of the first of the two clean observations that end a tables stage.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_since: Option<Time>,
     /// The ID of the `Block repair worker` that the proof tracks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub repair_worker_id: Option<i64>,
     /// How often this stage's repair was launched (0 to 3).
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 3))]
     pub launches: Option<i32>,
     /// When the pause after a blocks repair ends.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub pause_until: Option<Time>,
     /// Whether a peer was down during this tables stage.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_down_seen: Option<bool>,
     /// Nodes whose tables repair completed without errors.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -369,10 +328,8 @@ pub struct Evidence {
     #[schemars(schema_with = "schema::counters")]
     pub resync_error_baselines: BTreeMap<String, i64>,
     /// The number of failed table sync calls of the current node before the stage.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_rpc_error_baseline: Option<i64>,
     /// When the tracked repair was first observed as complete.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub repair_done_seen_at: Option<Time>,
     /// For each finished node, the values that would reveal a restart between two polls.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -388,35 +345,27 @@ pub struct Evidence {
     #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
     pub blocks_launches: BTreeMap<NodeId, i32>,
     /// The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub passes_without_worker: Option<i32>,
     /// Since when the current node (or, between repairs, any node) has been up but not responding.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_since: Option<Time>,
     /// Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_metrics_unread: Option<bool>,
     /// When the quiet period started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet_since: Option<Time>,
     /// When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
     /// Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
     /// writes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_passes_seen_at: Option<Time>,
     /// A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
     /// table sync.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_writes_node_id: Option<NodeId>,
     /// Local nodes whose block resync was busy at every poll since the quiet period ended.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub resync_busy_node_ids: BTreeSet<NodeId>,
     /// The number of block errors at the start of the 30-minute window.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub block_errors_baseline: Option<i32>,
     /// When that window started.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub block_errors_baseline_at: Option<Time>,
 }
 
@@ -432,25 +381,20 @@ pub enum NodeStage {
 }
 
 /// The state of a node at the end of its repair.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Incarnation {
     /// The UID of the node's Pod.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
     /// The restart count of the `garage` container.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_count: Option<i32>,
     /// Highest worker ID.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub highest_worker_id: Option<i64>,
     /// The size of the data file system in bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub data_total: Option<i64>,
     /// The size of the metadata file system in bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_total: Option<i64>,
     /// The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_errors: Option<i64>,
 }

@@ -24,23 +24,20 @@ pub struct SecretKeyRef {
 }
 
 /// `spec.replication`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicationSpec {
     /// The number of storage nodes that hold each object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3))]
     #[schemars(range(min = 1, max = 7))]
     pub factor: Option<i32>,
     /// The quorums for reads and writes. `degraded` reads from one node. `dangerous` also writes to one node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "consistent"))]
     pub consistency_mode: Option<ConsistencyMode>,
     /// Whether copies are spread over as many zones as possible (`Maximum`) or a minimum number (`AtLeast`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_redundancy_mode: Option<ZoneRedundancyMode>,
     /// The minimum number of zones for each object, with `AtLeast`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 7))]
     pub zone_redundancy_min_zones: Option<i32>,
 }
@@ -83,39 +80,31 @@ pub enum ZoneRedundancyMode {
 }
 
 /// `spec.network`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkSpec {
     /// The RPC port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3901))]
     pub rpc_bind_port: Option<i32>,
     /// The RPC address to listen on. A port in it overrides `rpcBindPort`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_bind_address: Option<String>,
     /// The RPC address that a node advertises to its peers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
     /// The subnet in which Garage detects its public RPC address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr_subnet: Option<String>,
     /// Whether outgoing connections use the bind address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_bind_outgoing: Option<bool>,
     /// The Secret with the RPC secret. Defaults to a generated secret.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<SecretKeyRef>,
     /// Garage's ping timeout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_ping_timeout: Option<DurationText>,
     /// Garage's RPC timeout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_timeout: Option<DurationText>,
     /// Peers written to garage.toml.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bootstrap_peers: Vec<String>,
     /// The Service for clients.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceSpec>,
 }
 
@@ -131,11 +120,11 @@ impl NetworkSpec {
 }
 
 /// `network.service`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceSpec {
     /// `ClusterIP`, `NodePort` or `LoadBalancer`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "ClusterIP", "enum" = ["ClusterIP", "NodePort", "LoadBalancer"]))]
     pub r#type: Option<String>,
     /// Labels of the Service.
@@ -145,119 +134,99 @@ pub struct ServiceSpec {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// The requested load balancer address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "loadBalancerIP")]
     pub load_balancer_ip: Option<String>,
     /// The CIDR ranges that may connect to the load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub load_balancer_source_ranges: Vec<String>,
     /// `Cluster` or `Local`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_traffic_policy: Option<String>,
 }
 
 /// `spec.s3Api`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct S3ApiSpec {
     /// The port to listen on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3900))]
     pub bind_port: Option<i32>,
     /// The address to listen on. A port in it overrides `bindPort`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
     /// The S3 region that clients sign requests for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "garage"))]
     pub region: Option<String>,
     /// Domain of virtual-hosted buckets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root_domain: Option<String>,
     /// The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint: Option<String>,
     /// Whether those client configurations use path-style bucket addresses.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint_path_style: Option<bool>,
 }
 
 /// `spec.k2vApi`: present means served.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct K2vApiSpec {
     /// The port to listen on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3904))]
     pub bind_port: Option<i32>,
     /// The address to listen on. A port in it overrides `bindPort`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
     /// The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint: Option<String>,
 }
 
 /// `spec.webApi`: served unless `enabled` is false.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WebApiSpec {
     /// Whether bucket websites are served. Defaults to true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The domain of bucket websites. Defaults to `.<cluster>.<namespace>.svc`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root_domain: Option<String>,
     /// The port to listen on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3902))]
     pub bind_port: Option<i32>,
     /// The address to listen on. A port in it overrides `bindPort`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
     /// Whether metrics have a host label.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_host_to_metrics: Option<bool>,
 }
 
 /// `spec.admin`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AdminSpec {
     /// The port to listen on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3903))]
     pub bind_port: Option<i32>,
     /// The address to listen on. A port in it overrides `bindPort`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
     /// The Secret with the admin token. Required with pools, and never generated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the metrics token.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics_token_secret_ref: Option<SecretKeyRef>,
     /// Whether metrics need a token.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics_require_token: Option<bool>,
     /// The OpenTelemetry collector for Garage's traces.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace_sink: Option<String>,
 }
 
 /// `spec.database`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseSpec {
     /// The metadata database engine.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "lmdb"))]
     pub engine: Option<DatabaseEngine>,
     /// Size of the LMDB map.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lmdb_map_size: Option<Quantity>,
     /// Size of Fjall's block cache.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fjall_block_cache_size: Option<Quantity>,
 }
 
@@ -297,100 +266,81 @@ impl ConsistencyMode {
 }
 
 /// `spec.blocks`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlocksSpec {
     /// Size of a block.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Quantity>,
     /// Memory for block buffers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ram_buffer_max: Option<Quantity>,
     /// The maximum number of concurrent block reads.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub max_concurrent_reads: Option<i64>,
     /// The maximum number of concurrent block writes for one request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub max_concurrent_writes_per_request: Option<i64>,
     /// The compression level: `none` or a number.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression_level: Option<String>,
     /// Disables the periodic scrub.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disable_scrub: Option<bool>,
     /// Whether Garage uses the local time zone instead of UTC.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "useLocalTZ")]
     pub use_local_tz: Option<bool>,
 }
 
 /// `spec.discovery`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DiscoverySpec {
     /// Peer discovery through Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesDiscovery>,
     /// Peer discovery through Consul.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul: Option<ConsulDiscovery>,
 }
 
 /// `discovery.kubernetes`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KubernetesDiscovery {
     /// Whether this feature is enabled.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The namespace in which peers register.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// The service name that peers register under.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
     /// If true, Garage does not create or update its discovery CRD.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "skipCRD")]
     pub skip_crd: Option<bool>,
 }
 
 /// `discovery.consul`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsulDiscovery {
     /// Whether this feature is enabled.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// `catalog` or `agent`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "catalog", "enum" = ["catalog", "agent"]))]
     pub api: Option<String>,
     /// Address of Consul.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_addr: Option<String>,
     /// The service name that peers register under.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
     /// The path of the CA certificate file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<String>,
     /// The Secret with the CA certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the client certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_cert_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the client key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_key_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the Consul token.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_secret_ref: Option<SecretKeyRef>,
     /// Disables verification of Consul's certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_skip_verify: Option<bool>,
     /// Tags of the service.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -404,72 +354,62 @@ pub struct ConsulDiscovery {
 }
 
 /// `spec.security`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecuritySpec {
     /// Whether Garage accepts secret files that other users can read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_insecure_secret_permissions: Option<bool>,
     /// Whether bucket names may be Punycode.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_punycode: Option<bool>,
     /// Not supported. Do not set it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsSpec>,
 }
 
 /// `security.tls`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsSpec {
     /// Whether this feature is enabled.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The Secret with the certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cert_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the private key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the CA certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<SecretKeyRef>,
 }
 
 /// `spec.logging`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoggingSpec {
     /// The log filter, as in `RUST_LOG`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,
     /// Whether Garage logs to syslog.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub syslog: Option<bool>,
     /// Whether Garage logs to journald.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journald: Option<bool>,
 }
 
 /// `spec.workers`: Garage's worker variables.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkersSpec {
     /// Garage's `scrub-tranquility` variable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub scrub_tranquility: Option<i32>,
     /// Garage's `resync-worker-count` variable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8))]
     pub resync_worker_count: Option<i32>,
     /// Garage's `resync-tranquility` variable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub resync_tranquility: Option<i32>,
     /// How fast a member that lacks many blocks is refilled. Defaults to `Fast`. A refill never overrides `resyncWorkerCount`
     /// or `resyncTranquility` if they are set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill_speed: Option<RefillSpeed>,
 }
 

@@ -8,23 +8,19 @@ use crate::resources::schema;
 use crate::text::units::Quantity;
 
 /// `spec.layoutManagement`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayoutManagement {
     /// Whether layout changes are applied automatically.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_apply: Option<bool>,
     /// The minimum number of healthy nodes for a layout change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_nodes_healthy: Option<i64>,
     /// How nodes are drained.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainSpec>,
     /// In a federation, whether this site manages the layout. Exactly one site must be the Writer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site_role: Option<SiteRole>,
     /// Settings for starting a proof automatically.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy_verification: Option<RedundancyVerification>,
 }
 
@@ -38,23 +34,19 @@ pub enum SiteRole {
 }
 
 /// `layoutManagement.redundancyVerification`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RedundancyVerification {
     /// Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_topology_change: Option<bool>,
     /// Starts a proof this long after the last one completed, such as `168h`. At least `1h`. Cannot be combined with `schedule`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<String>,
     /// Starts proofs on a cron schedule in the format of a CronJob, such as `0 3 * * 0`. At most once an hour.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// The time zone of `schedule`, such as `Europe/Paris`. Defaults to UTC.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// Whether a proof starts after an outage or a restart has invalidated the last one. Defaults to false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_outage: Option<bool>,
 }
 
@@ -120,51 +112,46 @@ pub struct RemoteCluster {
 }
 
 /// `remoteClusters[].connection`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RemoteConnection {
     /// The URL of the site's Admin API.
     pub admin_api_endpoint: String,
     /// The Secret with the site's admin token.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
     /// The template for the RPC address of a gateway.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_rpc_endpoint_template: Option<String>,
     /// The template for the RPC address of a storage node (v1beta2 only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_rpc_endpoint_template: Option<String>,
 }
 
 /// `spec.connectTo`: this object is a handle on, or a gateway of, another cluster.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectTo {
     /// The GarageCluster to connect to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ConnectToClusterRef>,
     /// The Secret with the RPC secret.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<SecretKeyRef>,
     /// The peers to connect to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bootstrap_peers: Vec<String>,
     /// URL of the Admin API.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_api_endpoint: Option<String>,
     /// The Secret with the admin token.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
 }
 
 /// `connectTo.clusterRef`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectToClusterRef {
     /// The name of the GarageCluster.
     pub name: String,
     /// The namespace of the GarageCluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -26,6 +26,7 @@ pub struct LocalSecretRef {
 
 /// The Pod fields of each tier, and of the spec itself in v1beta1. Core types use Kubernetes' schema without its descriptions,
 /// so that every stored value can be read.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFields {
@@ -55,7 +56,6 @@ pub struct PodFields {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pod_labels: BTreeMap<String, String>,
     /// The Pod's PriorityClass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
     /// The Pod's security context.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,11 +80,11 @@ pub struct PodFields {
 }
 
 /// `podDisruptionBudget`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodDisruptionBudgetSpec {
     /// Whether to create the PodDisruptionBudget.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = true))]
     pub enabled: Option<bool>,
     /// The minimum number of available Pods.
@@ -98,15 +98,14 @@ pub struct PodDisruptionBudgetSpec {
 }
 
 /// `pvcRetentionPolicy`.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PvcRetentionPolicy {
     /// The policy when the cluster is deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Retain"))]
     pub when_deleted: Option<PvcRetention>,
     /// The policy when the tier is scaled down.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Retain"))]
     pub when_scaled: Option<PvcRetention>,
 }
@@ -121,18 +120,16 @@ pub enum PvcRetention {
 }
 
 /// A volume of a storage group or a gateway; a pool has HostPaths instead.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeSpec {
     /// The volume type.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "PersistentVolumeClaim"))]
     pub r#type: Option<VolumeType>,
     /// The volume size.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Quantity>,
     /// The StorageClass of the claim.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
     /// The access modes of the claim.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -148,7 +145,6 @@ pub struct VolumeSpec {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// The backup that the claims of a new site start from. The definition has no space to describe it, and stores it as it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub data_source_ref: Option<Value>,
     /// Not supported. Do not set it.
@@ -161,16 +157,15 @@ pub struct VolumeSpec {
 }
 
 /// One directory of a volume.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtraVolume {
     /// The mount path in the Pod.
     pub path: String,
     /// The capacity of this directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Quantity>,
     /// If true, Garage writes no new blocks to this directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only: Option<bool>,
     /// The volume for this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]

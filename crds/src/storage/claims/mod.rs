@@ -95,18 +95,15 @@ pub struct ClaimSpec {
 }
 
 /// A volume as a GarageNode writes it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Written {
     #[serde(flatten)]
     volume: VolumeSpec,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     existing_claim: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     path: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     capacity: Option<Quantity>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     read_only: Option<bool>,
 }
 

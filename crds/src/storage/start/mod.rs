@@ -123,24 +123,20 @@ pub struct Disks {
 }
 
 /// The result of the check.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Report {
     /// Why Garage does not start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
     /// What the check could not do, although Garage starts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<String>,
     /// The identity on the metadata disk. A new disk has none yet.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<NodeId>,
     /// When the metadata disk was empty while the data disks held blocks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub blocks_found_at: Option<Time>,
     /// The device numbers of the metadata disk and of the first data disk.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub devices: Option<[u64; 2]>,
 }
 
