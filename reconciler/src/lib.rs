@@ -14,7 +14,8 @@
 //!          what the other sites report                            federation   only on a federated site
 //!          all of it, as data                                     observe      and the facts derived from it
 //!            |
-//! decide   what the site's members need                           site_plan    calls the next two in order
+//! decide   one pure function, which calls the planners below      decision     or returns what must be read first
+//!          what the site's members need                           site_plan    calls the next two in order
 //!            what every site has                                  site         Secrets, configuration, layout, refill speed
 //!            how a member runs                                    backend      node-local pools, claims
 //!          which disk shows signs of failing                      health       corrupt blocks, scrubs, workers
@@ -24,11 +25,11 @@
 //!          which step raises the replication factor               factor       `ReplicationFactorRaised`
 //!          whose disk may be touched                              maintenance  one operation at a time
 //!          how a member leaves the site                           removal      `MemberRemoved`
-//!          whether one more node may go down                      disruption   `DisruptionAllowed`
+//!          which member is rebuilt next                           rebuild      `MembersRebuilt`
+//!          whether a member or a machine may go down              disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
 //!          which gateway gets clients, a role or a new Pod        gateways     `GatewaysReady`
 //!          which site has the turn, and which node is dialed      federation   `FederationReady`
-//!          which member is rebuilt next                           rebuild      `MembersRebuilt`
 //!          which step of a disk replacement comes next            replace_disk `DiskReplaced`
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
@@ -56,6 +57,7 @@ mod buckets;
 mod compat;
 pub mod controller_runtime;
 pub mod controllers;
+mod decision;
 pub mod garage;
 mod node_names;
 pub mod observe;

@@ -17,6 +17,17 @@ pub enum CallFailure {
     Unknown(String),
 }
 
+impl CallFailure {
+    /// A read or a preview changes nothing, so after its failure the action was certainly not executed.
+    fn before_any_write(self, done: &str) -> Outcome {
+        let cause = match self {
+            Self::NotExecuted(Refusal::Garage(why)) | Self::Unknown(why) => why,
+            Self::NotExecuted(refusal) => refusal.to_string(),
+        };
+        Outcome::NotExecuted(Refusal::Garage(format!("the layout could not be {done}: {cause}")))
+    }
+}
+
 impl From<CallFailure> for Outcome {
     fn from(failure: CallFailure) -> Self {
         match failure {
@@ -135,9 +146,9 @@ async fn update<G: GarageCalls>(
     changes: &[StagedChange],
     staged: &[StagedChange],
 ) -> Outcome {
-    // After a failure here, the action was certainly not executed: no write has been sent.
-    let Ok(before) = garage.layout(at).await else {
-        return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned()));
+    let before = match garage.layout(at).await {
+        Ok(layout) => layout,
+        Err(failure) => return failure.before_any_write("read"),
     };
     if before.version != base {
         return refuse(format!("the layout is at version {} instead of {base}", before.version));
@@ -164,8 +175,9 @@ async fn apply<G: GarageCalls>(
     version: LayoutVersion,
     staged: &[StagedChange],
 ) -> Outcome {
-    let Ok(before) = garage.layout(at).await else {
-        return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned()));
+    let before = match garage.layout(at).await {
+        Ok(layout) => layout,
+        Err(failure) => return failure.before_any_write("read"),
     };
     if before.version.next() != version {
         return if before.version == version && roles_hold(&before, staged) {
@@ -191,7 +203,7 @@ async fn create<G: GarageCalls>(
     match garage.layout(Some(at)).await {
         Ok(before) if before.version == LayoutVersion(0) => {}
         Ok(before) => return refuse(format!("the node already has layout version {}", before.version)),
-        Err(_) => return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned())),
+        Err(failure) => return failure.before_any_write("read"),
     }
     let staged = match garage.stage_layout(at, roles, parameters).await {
         Ok(staged) => staged,
@@ -210,14 +222,11 @@ async fn apply_staged<G: GarageCalls>(
     version: LayoutVersion,
     staged: &[StagedChange],
 ) -> Outcome {
-    // A preview changes nothing, so after its failure the action was certainly not executed.
     match garage.preview_layout(at).await {
         Ok(Some(preview)) if roles_hold(&preview, staged) => {}
         Ok(Some(_)) => return refuse("the preview does not contain the staged roles".to_owned()),
         Ok(None) => return refuse("Garage rejected the preview".to_owned()),
-        Err(_) => {
-            return Outcome::NotExecuted(Refusal::Garage("the layout could not be previewed".to_owned()));
-        }
+        Err(failure) => return failure.before_any_write("previewed"),
     }
     match garage.apply_layout(at, version).await {
         Ok(after) if roles_hold(&after, staged) => Outcome::Executed(Answer::Layout(after)),

@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::{claims, images, node_local};
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::UNREAD_GARAGE_NODES;
 use crate::site::Input;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec;
@@ -44,7 +45,7 @@ impl Declared {
         let (view, settings) = (&input.observation.kubernetes, input.settings);
         let runs_claims = settings.manage && claims::opt_in::is_allowed(view);
         let records = if runs_claims { record::read_both_kinds(view) } else { record::read_all(view) };
-        let mut records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
+        let mut records = records.ok_or_else(|| UNREAD_GARAGE_NODES.to_owned())?;
         if runs_claims {
             site.claims = claims::spec::read(&site, view, settings, problems);
         }

@@ -1,7 +1,5 @@
 //! The member under maintenance as the API server has it now. A stale cache must not decide whether a disk may be touched.
 
-use std::time::Duration;
-
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 use holdfast_crds::reports::status::Time;
@@ -9,11 +7,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 
 use super::Switch;
+use crate::controller_runtime::api_read;
 use crate::observe::kubernetes::ready_condition;
 use crate::site::pods;
-
-/// How long each read may take.
-const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The objects of one member.
 #[derive(Debug, Clone)]
@@ -84,8 +80,9 @@ pub(super) async fn within<T>(
     what: String,
     read: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, String> {
-    let answer = tokio::time::timeout(DEADLINE, read).await.ok().and_then(Result::ok);
-    answer.ok_or_else(|| format!("{what} could not be read from the API server"))
+    api_read::within(read)
+        .await
+        .map_err(|cause| format!("{what} could not be read from the API server: {cause}"))
 }
 
 pub(super) fn is_of(pod: &Pod, member: &MemberName) -> bool {

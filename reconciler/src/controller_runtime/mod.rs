@@ -2,6 +2,7 @@
 //! the meaning of a dry run. Nothing here knows about Garage.
 
 pub mod admission;
+pub(crate) mod api_read;
 pub mod clock;
 pub(crate) mod finalizers;
 pub mod lease;

@@ -1,7 +1,6 @@
 //! Finds the Admin API of a cluster, for controllers that do not keep its Pods in a cache.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use holdfast_crds::names::label;
 use holdfast_crds::resources::spec::ConnectTo;
@@ -10,12 +9,11 @@ use kube::api::{Api, ListParams};
 
 use super::Context;
 use crate::buckets::secret::entry;
+use crate::controller_runtime::api_read;
 use crate::garage;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::{has_ready_condition, started_at};
 use crate::site_objects::load;
-
-const LIST_DEADLINE: Duration = Duration::from_secs(5);
 
 /// A running Garage process of a cluster.
 #[derive(Debug, Clone)]
@@ -50,13 +48,8 @@ pub async fn admin_clients(
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     let selector = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
     let unread =
-        |why: &str| AdminError::Read(format!("the Pods of {namespace}/{name} could not be listed: {why}"));
-    let mut pods = match tokio::time::timeout(LIST_DEADLINE, api.list(&selector)).await {
-        Ok(Ok(list)) => list.items,
-        Ok(Err(kube::Error::Api(status))) => return Err(unread(&status.message)),
-        Ok(Err(_)) => return Err(unread("the connection to the API server failed")),
-        Err(_) => return Err(unread("the API server did not answer in time")),
-    };
+        |cause| AdminError::Read(format!("the Pods of {namespace}/{name} could not be listed: {cause}"));
+    let mut pods = api_read::within(api.list(&selector)).await.map_err(unread)?.items;
     // A gateway may lack keys and buckets, or have deleted ones.
     pods.retain(|pod| !is_of_gateway(&pod.metadata));
     pods.sort_by_key(|pod| (!has_ready_condition(pod), started_at(pod)));

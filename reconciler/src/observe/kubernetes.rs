@@ -52,6 +52,17 @@ pub struct KubernetesView {
     pub clock: Option<&'static str>,
 }
 
+/// Why [`KubernetesView::garage_nodes`] is `None`.
+pub(crate) const UNREAD_GARAGE_NODES: &str =
+    "the GarageNodes could not be read, because one in this namespace cannot be parsed";
+
+impl KubernetesView {
+    /// What a condition says while `unread` is set or the GarageNodes are unknown.
+    pub(crate) fn why_unread(&self) -> &str {
+        self.unread.as_deref().unwrap_or(UNREAD_GARAGE_NODES)
+    }
+}
+
 impl KubernetesView {
     /// The Pod template of each workload of storage members.
     pub(crate) fn templates(&self) -> impl Iterator<Item = &PodSpec> {

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use holdfast_crds::names::HostPathClaim;
 use holdfast_crds::operations::operation::{Activity, ForProofs, Kind, Stored};
-use holdfast_crds::operations::removal::{self, Removal};
+use holdfast_crds::operations::removal;
 use holdfast_crds::operations::rollout::RenewalPhase;
-use holdfast_crds::operations::rpc_secret::RpcSecretChange;
 use holdfast_crds::reports::conditions::FullyReplicatedReason as ProofReason;
 use holdfast_crds::reports::status::{NodeLocalService, Redundancy, ServicePhase};
 use holdfast_crds::resources::spec;
@@ -28,8 +27,7 @@ pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
     let own = || {
         let open = Stored::new(&view.cluster, []).activities();
         let first = |effect| open.iter().find(|it| it.for_proofs == effect);
-        let it = first(ForProofs::MovesData).or_else(|| first(ForProofs::Pauses))?;
-        Some(Busy { what: it.what.clone(), moves_data: it.for_proofs == ForProofs::MovesData })
+        first(ForProofs::MovesData).or_else(|| first(ForProofs::Pauses)).map(busy)
     };
     conflicting_except_removal(view).or_else(own).or_else(|| unsupported_engine(&view.cluster))
 }
@@ -54,14 +52,17 @@ pub(crate) fn awaiting_proof(
     open.iter().find(|it| it.awaits_proof && !it.is_proof()).map(|it| it.kind)
 }
 
-fn under_removal(cluster: &GarageCluster) -> Option<Busy> {
-    cluster.removal_under_way().and_then(of_removal)
+pub(crate) fn busy(activity: &Activity) -> Busy {
+    Busy { what: activity.what.clone(), moves_data: activity.for_proofs == ForProofs::MovesData }
 }
 
-/// A removal, if it keeps every other operation waiting.
-pub(crate) fn of_removal(removal: &Removal) -> Option<Busy> {
-    let what = format!("{} is being removed", removal.member);
-    removal.phase.is_exclusive().then(|| Busy { what, moves_data: removal.phase.moves_data() })
+/// The operation of this kind, while it needs every member.
+fn exclusive(cluster: &GarageCluster, kind: Kind) -> Option<Busy> {
+    Stored::new(cluster, [])
+        .activities()
+        .iter()
+        .find(|it| it.kind == kind && it.needs_every_member())
+        .map(busy)
 }
 
 /// Fjall keeps counting entries that were removed from a queue, so a queue that was ever used never appears empty.
@@ -81,7 +82,7 @@ pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> 
 
 /// The first other operation that controls a member or the layout, with a stable description.
 pub fn conflicting(view: &KubernetesView) -> Option<Busy> {
-    conflicting_except_removal(view).or_else(|| under_removal(&view.cluster))
+    conflicting_except_removal(view).or_else(|| exclusive(&view.cluster, Kind::Removal))
 }
 
 /// As [`conflicting`], apart from this operator's own removal.
@@ -94,8 +95,8 @@ pub(crate) fn conflicting_except_removal(view: &KubernetesView) -> Option<Busy> 
     if let Some(restarted) = restarting_member(view) {
         return Some(stays(format!("a rollout is restarting {restarted}")));
     }
-    if cluster.rpc_secret_change().is_some_and(RpcSecretChange::is_exclusive) {
-        return Some(stays("the RPC secret is being changed".to_owned()));
+    if let Some(change) = exclusive(cluster, Kind::RpcSecret) {
+        return Some(change);
     }
     if let Some(what) = cluster.external_layout_operation() {
         let moves_data = what != "status.storageRollout";

@@ -1,6 +1,6 @@
 //! One status write per reconciliation: merge the parts, write only what changed, compare-and-swap, and read back.
 //!
-//! Conditions arrive in [`Parts`], which `controllers/cluster/reconcile.rs` (`decide`) fills.
+//! Conditions arrive in [`Parts`], which `decision/status.rs` fills.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

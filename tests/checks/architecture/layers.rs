@@ -31,6 +31,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "operations::rpc_secret",
             "operations::federation",
             "operations::gateways",
+            "decision",
         ],
     ),
     ("controllers", &["controllers"]),

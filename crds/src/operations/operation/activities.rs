@@ -3,18 +3,19 @@
 use super::{Activity, Detail, ForProofs, Kind, Stage};
 use crate::ids::Quoted;
 use crate::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_DISK, REPLACE_IDENTITY};
-use crate::operations::factor::FactorPhase;
+use crate::operations::factor::{FactorChange, FactorPhase};
 use crate::operations::gateways;
-use crate::operations::removal::{self, RemovalPhase};
+use crate::operations::removal::{self, Removal, RemovalPhase};
 use crate::operations::replace_disk::{Record, Step};
 use crate::operations::requests::{HoldRequest, ReplaceRequest, RequestKind};
-use crate::operations::rollout::RenewalPhase;
+use crate::operations::rollout::{MemberRollout, RenewalPhase};
+use crate::operations::rpc_secret::RpcSecretChange;
 use crate::reports::status::{NodeLocalService, Redundancy, ServicePhase, SpentRequests, Time};
 use crate::resources::node::GarageNode;
 use crate::resources::v1beta2::GarageCluster;
 use crate::validate::Service;
 
-/// The objects of a site. A reconcile replaces the two records with those that it has just decided.
+/// The objects of a site. A reconcile replaces the records with those that it has just decided.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Stored<'a> {
@@ -24,13 +25,30 @@ pub struct Stored<'a> {
     pub maintenance: Option<&'a NodeLocalService>,
     /// `status.redundancy`.
     pub redundancy: Option<&'a Redundancy>,
+    /// The removal that is under way, from `status.memberRemoval`.
+    pub removal: Option<&'a Removal>,
+    /// `status.factorChange`.
+    pub factor: Option<&'a FactorChange>,
+    /// `status.rpcSecretChange`.
+    pub rpc_secret: Option<&'a RpcSecretChange>,
+    /// `status.memberRollout`.
+    pub rollout: Option<&'a MemberRollout>,
 }
 
 impl<'a> Stored<'a> {
     /// Without its GarageNodes, a removal shows only once the operator has recorded it.
     pub fn new(cluster: &'a GarageCluster, nodes: impl IntoIterator<Item = &'a GarageNode>) -> Self {
-        let redundancy = cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
-        Self { cluster, nodes: nodes.into_iter().collect(), maintenance: cluster.service(), redundancy }
+        let status = cluster.status.as_ref();
+        Self {
+            cluster,
+            nodes: nodes.into_iter().collect(),
+            maintenance: cluster.service(),
+            redundancy: status.and_then(|status| status.redundancy.as_ref()),
+            removal: cluster.removal_under_way(),
+            factor: cluster.factor_change(),
+            rpc_secret: cluster.rpc_secret_change(),
+            rollout: status.and_then(|status| status.member_rollout.as_ref()),
+        }
     }
 
     /// The operations that have not ended. Of several that are in the way of another, the first is the one to name.
@@ -87,7 +105,7 @@ impl<'a> Stored<'a> {
 
     fn factor(&self) -> Option<Activity> {
         use FactorPhase::{Applying, Opening, Restarting, Syncing};
-        let change = self.cluster.factor_change().filter(|change| change.phase.is_open())?;
+        let change = self.factor.filter(|change| change.phase.is_open())?;
         let stage = if change.phase.is_exclusive() { Stage::Running } else { Stage::Requested };
         // X6: no repair of a proof runs until the metadata has synced, or while all members restart.
         let is_restarting = matches!(change.phase, Restarting | Applying | Syncing | Opening);
@@ -102,7 +120,7 @@ impl<'a> Stored<'a> {
     }
 
     fn removal(&self) -> Option<Activity> {
-        let removal = self.cluster.removal_under_way()?;
+        let removal = self.removal?;
         let stage = if removal.phase.is_exclusive() { Stage::Running } else { Stage::Requested };
         Some(Activity {
             step: format!("{:?}", removal.phase),
@@ -114,7 +132,7 @@ impl<'a> Stored<'a> {
     }
 
     fn requested_removals(&self) -> impl Iterator<Item = Activity> {
-        let begun = self.cluster.removal_under_way().map(|it| &it.member);
+        let begun = self.removal.map(|it| &it.member);
         let members = removal::requests(self.cluster, self.nodes.iter().copied())
             .into_iter()
             .filter_map(GarageNode::member);
@@ -188,8 +206,7 @@ impl<'a> Stored<'a> {
         let activity = |stage, what: &str| {
             Activity::new(Kind::RpcSecret, stage, what.to_owned(), "wait until RpcSecretChanged is True")
         };
-        let Some(change) = self.cluster.rpc_secret_change().filter(|it| it.completed_token().is_none())
-        else {
+        let Some(change) = self.rpc_secret.filter(|it| it.completed_token().is_none()) else {
             return self
                 .cluster
                 .rpc_secret_request()
@@ -204,7 +221,7 @@ impl<'a> Stored<'a> {
     }
 
     fn rollout(&self) -> Option<Activity> {
-        let rollout = self.cluster.status.as_ref()?.member_rollout.as_ref()?;
+        let rollout = self.rollout?;
         let Some(restart) = &rollout.member else {
             let what = "a rollout is waiting or in progress".to_owned();
             let activity = Activity::new(

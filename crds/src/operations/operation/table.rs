@@ -151,6 +151,32 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
     }
 }
 
+/// What an open operation means for restarts and drains.
+impl Activity {
+    /// Whether it needs every member to stay up. A hold and a rollout do not count, because they take one down themselves.
+    pub fn needs_every_member(&self) -> bool {
+        let does = match self.kind {
+            Kind::Removal | Kind::Factor => true,
+            Kind::RpcSecret => self.detail != Detail::Ending,
+            Kind::Proof
+            | Kind::ContentProof
+            | Kind::Hold
+            | Kind::ReplaceIdentity
+            | Kind::ReplaceDisk
+            | Kind::Rebuild
+            | Kind::Rollout
+            | Kind::Gateways => false,
+        };
+        does && self.stage == Stage::Running
+    }
+
+    /// N70: whether a budget keeps every member from being evicted, also on a site that asks for no budget. A change of the RPC secret
+    /// stops all members anyway.
+    pub fn blocks_evictions(&self) -> bool {
+        self.is_disruptive() && self.kind != Kind::RpcSecret
+    }
+}
+
 /// An operation that is about to start.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]

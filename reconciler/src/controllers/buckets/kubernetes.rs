@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{Kind, Shared};
 use crate::act::{DEADLINE, FIELD_MANAGER, NewEvent};
 use crate::buckets::Failure;
+use crate::controller_runtime::api_read::Cause;
 use crate::controller_runtime::status_merge::replacing;
 
 pub(super) fn api(client: &Client, kind: Kind, namespace: Option<&str>) -> Api<DynamicObject> {
@@ -53,7 +54,8 @@ pub(super) async fn read<T>(
                 fields.collect::<String>()
             ))))
         }
-        Ok(Err(_)) | Err(_) => Err(Failure::waiting(failed("the API server did not answer"))),
+        Ok(Err(error)) => Err(Failure::waiting(failed(&Cause::from(error).to_string()))),
+        Err(_) => Err(Failure::waiting(failed(&Cause::Timeout.to_string()))),
     };
     result.map_err(|failure| Failure { is_api_error: true, ..failure })
 }

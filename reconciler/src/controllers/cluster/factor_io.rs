@@ -1,10 +1,9 @@
-//! The I/O of a change of the replication factor: gathers its inputs, writes its status and performs its actions.
+//! The I/O of a change of the replication factor: gathers its inputs and performs its actions.
 
 use holdfast_crds::operations::factor::{FactorChange, FactorPhase};
 use holdfast_crds::operations::requests::Disruptive;
 use holdfast_crds::reports::conditions::{ConditionType, FactorReason};
-use holdfast_crds::reports::explain::{Urgency, explain};
-use holdfast_crds::reports::status::{Phase, Time};
+use holdfast_crds::reports::status::Phase;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
@@ -12,27 +11,14 @@ use super::memory::Memory;
 use super::read::{self, Live, target};
 use super::{Error, Shared, ledger_io};
 use crate::act::{Action, Event, Outcome};
-use crate::backend;
+use crate::decision::factor::FactorInput;
 use crate::garage::Client;
 use crate::garage::ledger::Entry;
 use crate::node_names::Places;
 use crate::observe::{GarageView, NotObserved, Observation};
-use crate::operations::factor::facts::{self, Facts, Proof};
 use crate::operations::factor::{self, Decision};
-use crate::operations::{conflicts, maintenance, proof};
-use crate::site::members::disk_check::FoundBlocks;
-use crate::site::updates::factor_change::Mode;
-use crate::site::{self, SitePlan};
+use crate::operations::maintenance;
 use crate::site_objects::load;
-use crate::status::Parts;
-
-/// What only this planner is shown.
-#[derive(Default)]
-pub(super) struct Seen {
-    /// Garage's answers, while they are withheld from the observation.
-    garage: Option<GarageView>,
-    is_in_ledger: Option<bool>,
-}
 
 /// The statement that this change was completed.
 fn entry(cluster: &GarageCluster, change: &FactorChange) -> Entry {
@@ -45,119 +31,35 @@ fn entry(cluster: &GarageCluster, change: &FactorChange) -> Entry {
 }
 
 /// Reads the ledger where the next step depends on it, and withholds Garage's answers where they would mislead the other planners.
-pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory: &Memory) -> Seen {
+pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory: &Memory) -> FactorInput {
     let cluster = observation.kubernetes.cluster.clone();
-    let Some(change) = cluster.factor_change() else { return Seen::default() };
+    let mut input = FactorInput {
+        snapshots: memory.factor_copies.now(),
+        repaired: memory.factor_repaired.clone(),
+        ..FactorInput::default()
+    };
+    let Some(change) = cluster.factor_change() else { return input };
     let verification = cluster.status.as_ref().and_then(|it| it.redundancy.as_ref()?.verification.as_ref());
     let is_proven = verification.is_some_and(|it| it.phase == Phase::Verified);
     let needs_ledger = change.needs_ledger() || change.phase == FactorPhase::Verifying && is_proven;
-    let mut seen = Seen::default();
     if let Some(client) = ledger_io::member(shared, observation, memory).filter(|_| needs_ledger) {
-        match client.ledger().await {
-            Ok(ledger) => {
-                seen.is_in_ledger = Some(ledger.iter().any(|it| it.entry == entry(&cluster, change)));
-            }
-            Err(error) => tracing::warn!(%error, "could not read the ledger in Garage; retrying"),
-        }
+        let ledger = client
+            .ledger()
+            .await
+            .inspect_err(|error| tracing::warn!(%error, "could not read the ledger in Garage; retrying"));
+        input.is_in_ledger =
+            Some(ledger.map(|ledger| ledger.iter().any(|it| it.entry == entry(&cluster, change))));
     }
     if factor::withholds_garage(&cluster, maintenance::subject(&cluster).is_some()) {
         let withheld = GarageView::not_observed(unasked(&change.describe()));
-        seen.garage = Some(std::mem::replace(&mut observation.garage, withheld));
+        input.garage = Some(std::mem::replace(&mut observation.garage, withheld));
     }
-    seen
+    input
 }
 
 /// What the conditions report while Garage's answers are withheld.
 fn unasked(change: &str) -> NotObserved {
     NotObserved { what: format!("the members, as expected while {change}") }
-}
-
-/// The inputs in addition to those of the site's plan.
-pub(super) struct Input<'a> {
-    pub(super) site: &'a site::Input<'a>,
-    pub(super) seen: &'a Seen,
-    pub(super) memory: &'a Memory,
-    pub(super) timings: &'a proof::Timings,
-}
-
-/// Decides the next step, and adjusts the earlier decisions to a new phase.
-pub(super) fn decide(
-    input: &Input<'_>,
-    pools: &mut SitePlan,
-    proof: &mut proof::ProofDecision,
-    now: Time,
-) -> Decision {
-    let observation = input.site.observation;
-    let (view, settings) = (&observation.kubernetes, input.site.settings);
-    let cluster = &*view.cluster;
-    // Without the objects of the site, a request in its first manifest would be taken for that of a new site.
-    if cluster.factor_change().is_none() && (cluster.factor_request().is_none() || view.unread.is_some()) {
-        return Decision::default();
-    }
-    let paused = input.memory.paused(view, pools, now.timestamp());
-    let members = paused.map_or_else(
-        || backend::with_site(input.site, now.timestamp(), |site| facts::members(site.members, observation))?,
-        Err,
-    );
-    let decision = factor::step(&Facts {
-        cluster,
-        nodes: view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref).collect(),
-        garage: input.seen.garage.as_ref().unwrap_or(&observation.garage),
-        members,
-        has_templates: pools.rolling.as_ref().is_some_and(|rolling| rolling.members.is_some()),
-        conflict: conflicts::conflicting(view).map(|busy| busy.what),
-        running: pools.running.as_ref().map(|running| running.replication_factor),
-        is_managed: pools.rolling.is_some(),
-        has_closed_pod: view.pods.iter().any(|pod| site::pods::is_closed(pod)),
-        found_blocks: FoundBlocks::read(view)
-            .filter(|found| !found.is_accepted())
-            .map(|found| found.message()),
-        has_own_image: settings.own_image.is_some(),
-        proof: state_of(proof),
-        copies: &input.memory.factor_copies.now(),
-        repaired: input.memory.factor_repaired.as_deref(),
-        is_in_ledger: input.seen.is_in_ledger,
-        timings: input.timings,
-        now,
-    });
-    let next = decision.record.as_ref();
-    if next.is_some_and(|next| next.phase.is_open() && Mode::of_change(next) != Mode::of(cluster)) {
-        // They were planned for the phase that has just ended.
-        pools.actions.clear();
-    }
-    let is_syncing =
-        |change: Option<&FactorChange>| change.is_some_and(|it| it.phase == FactorPhase::Syncing);
-    if is_syncing(next) && !is_syncing(cluster.factor_change()) {
-        proof::forget_layout(&mut proof.redundancy, now);
-    }
-    decision
-}
-
-fn state_of(proof: &proof::ProofDecision) -> Proof {
-    let Some(condition) = &proof.condition else { return Proof::default() };
-    let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
-    let reason = condition.reason.as_str();
-    Proof {
-        valid_since: verification
-            .filter(|it| condition.is_true() && it.phase == Phase::Verified)
-            .and_then(|it| it.started_at),
-        is_working: explain(ConditionType::FullyReplicated.as_str(), reason)
-            .is_some_and(|it| it.urgency == Urgency::Working),
-        reason,
-    }
-}
-
-/// What the other operations wait for, from the reconcile in which the change begins.
-pub(super) fn busy(decision: &Decision) -> Option<proof::Busy> {
-    let change = decision.record.as_ref().filter(|change| change.phase.is_exclusive())?;
-    Some(proof::Busy { what: change.describe(), moves_data: true })
-}
-
-/// Adds the decision to this reconcile's status write.
-pub(super) fn add_to_status(decision: &Decision, parts: &mut Parts) -> Result<(), Error> {
-    parts.remember("factorChange", decision.record.as_ref()).map_err(Error::Status)?;
-    parts.set_or_remove(ConditionType::ReplicationFactorRaised, decision.condition.clone());
-    Ok(())
 }
 
 /// Performs the actions after the status write. Returns whether their effects must be observed soon.

@@ -1,6 +1,6 @@
 //! The I/O of a federated site: reads the reports of all sites before the decisions, and publishes its own after them.
 
-use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason, FederationReason};
+use holdfast_crds::reports::conditions::{ConditionType, FederationReason};
 use holdfast_crds::reports::status::Time;
 
 use super::memory::Memory;
@@ -10,19 +10,14 @@ use crate::garage::Client;
 use crate::garage::ledger::Stored;
 use crate::node_names::Places;
 use crate::observe::{Observation, evaluate};
-use crate::operations::disruption::DisruptionDecision;
 use crate::operations::federation::{Decision, Sources, Survey, Write};
 use crate::site_objects::load;
-use crate::status::Parts;
-
-/// The conditions of garage-operator whose subjects `FederationReady` has taken over.
-const SUPERSEDED: [&str; 2] = ["RemoteClustersHealthy", "PublicEndpointReady"];
 
 /// The most nodes that are asked for the ledger. The first may be the member whose disk fails.
 const TRIES: usize = 2;
 
 /// What was read of the federation.
-pub(super) struct Seen {
+pub(super) struct Reports {
     pub(super) survey: Survey,
     /// The node that has answered with the ledger, if enough nodes are up for a write.
     client: Option<Client>,
@@ -34,7 +29,7 @@ pub(super) async fn read(
     observation: &mut Observation,
     memory: &Memory,
     now: Time,
-) -> Option<Seen> {
+) -> Option<Reports> {
     if !remote_io::takes_part(shared, &observation.kubernetes) {
         return None;
     }
@@ -52,7 +47,7 @@ pub(super) async fn read(
         2 * core.layout.roles.keys().filter(|id| evaluate::is_up(core, **id)).count()
             > core.layout.roles.len()
     });
-    Some(Seen { survey, client: read.ok().filter(|_| has_majority).map(|(_, client)| client) })
+    Some(Reports { survey, client: read.ok().filter(|_| has_majority).map(|(_, client)| client) })
 }
 
 async fn read_ledger(
@@ -86,35 +81,6 @@ async fn read_ledger(
     Err(why)
 }
 
-/// Lets `DisruptionAllowed` follow the turn.
-pub(super) fn restrict(decision: &Decision, disruption: &mut DisruptionDecision) {
-    if disruption.is_allowed() {
-        match &decision.withheld {
-            Some(withheld) => disruption.condition = withheld.clone(),
-            None => disruption.condition.message.push_str(&decision.note),
-        }
-    }
-}
-
-/// Whether a site with this reason of `DisruptionAllowed` is expected to catch up by itself.
-pub(super) const fn is_recovering(reason: DisruptionReason) -> bool {
-    matches!(
-        reason,
-        DisruptionReason::NodeAway | DisruptionReason::CatchingUp | DisruptionReason::NotObserved
-    )
-}
-
-/// Adds the decision to this reconcile's status write.
-pub(super) fn add_to_status(decision: Option<&Decision>, parts: &mut Parts) -> Result<(), Error> {
-    parts.remember("federation", decision.map(|it| &it.record)).map_err(Error::Status)?;
-    parts.set_or_remove(ConditionType::FederationReady, decision.map(|it| it.ready.clone()));
-    parts.set_or_remove(ConditionType::FederationVerified, decision.map(|it| it.verified.clone()));
-    if parts.pool.is_some() {
-        parts.removed_conditions.extend(SUPERSEDED.map(str::to_owned));
-    }
-    Ok(())
-}
-
 /// Dials the nodes that are missing. This goes before all else, because nothing that waits may keep the sites apart.
 pub(super) fn connect(
     shared: &Shared,
@@ -134,7 +100,7 @@ pub(super) fn connect(
 pub(super) async fn act(
     shared: &Shared,
     live: &Live,
-    (seen, decision): (&Seen, &Decision),
+    (reports, decision): (&Reports, &Decision),
     observation: &Observation,
     memory: &Memory,
     places: &Places,
@@ -156,7 +122,7 @@ pub(super) async fn act(
         places,
     )
     .await?;
-    let Some(client) = &seen.client else { return Ok(!decision.swap.is_empty()) };
+    let Some(client) = &reports.client else { return Ok(!decision.swap.is_empty()) };
     for write in &decision.writes {
         shared.context.may_write()?;
         let (call, result) = match write {

@@ -1,7 +1,6 @@
 //! Reads what the decisions about gateways need: the view of the storage nodes, the gateways' own, and the Secrets of edge gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use futures::StreamExt as _;
 use holdfast_crds::ids::{NodeId, is_dns_subdomain};
@@ -18,6 +17,7 @@ use super::read::{self, Live};
 use super::{Shared, remote_io};
 use crate::backend::{self, gateway::site_for_gateways};
 use crate::controllers::admin::{admin_clients, endpoint_client};
+use crate::decision::gateways::GatewayView;
 use crate::garage::{self, Client, Endpoint, Http, NodeState, Nodes, Role};
 use crate::observe::{self, Core, KubernetesView, Observation, PeerView};
 use crate::operations::gateways::{self, Answers, Finding, OwnView, Runs, Storage};
@@ -48,15 +48,11 @@ pub(super) struct Memory {
 }
 
 /// What was read.
-pub(super) struct Seen {
-    pub(super) site: Result<Site, String>,
-    pub(super) storage: Result<Storage, Finding>,
-    pub(super) answers: Answers,
-    /// It reaches the endpoints of `storage` and those of the gateways.
+pub(super) struct GatewayReads {
+    pub(super) view: GatewayView,
+    /// It reaches the endpoints of the storage nodes and those of the gateways.
     pub(super) http: Http,
-    /// The GarageCluster of `connectTo.clusterRef`.
-    pub(super) target: Option<Arc<GarageCluster>>,
-    /// That no longer exists, and nor do the storage nodes.
+    /// The GarageCluster of `connectTo.clusterRef` no longer exists, and nor do the storage nodes.
     pub(super) is_target_gone: bool,
 }
 
@@ -71,7 +67,7 @@ pub(super) async fn read(
     observation: &mut Observation,
     (of_site, memory): (&site::Memory, &mut Memory),
     now: Time,
-) -> Seen {
+) -> GatewayReads {
     let mut seen = if let Some(to) = &live.cluster.spec.connect_to {
         Box::pin(of_edge(shared, to, &mut observation.kubernetes, memory)).await
     } else {
@@ -82,19 +78,18 @@ pub(super) async fn read(
             settings: &shared.settings.pools,
             entropy: &[0; 32],
         };
-        Seen {
+        let view = GatewayView {
             site: backend::with_site(&input, now.timestamp(), |it| it.site.clone()),
             storage: of_members(observation, of_site).map_err(|why| not_observed(&why)),
             answers: Answers::default(),
-            http: shared.context.http.clone(),
             target: None,
-            is_target_gone: false,
-        }
+        };
+        GatewayReads { view, http: shared.context.http.clone(), is_target_gone: false }
     };
-    seen.site = gateway_faults(&live.raw)
+    seen.view.site = gateway_faults(&live.raw)
         .first()
-        .map_or(seen.site.map(site_for_gateways), |fault| Err(fault.to_string()));
-    if let Ok(storage) = &seen.storage {
+        .map_or(seen.view.site.map(site_for_gateways), |fault| Err(fault.to_string()));
+    if let Ok(storage) = &seen.view.storage {
         let pushed = ask_witnesses(&seen.http, storage, &memory.runs, now).await;
         let endpoints = load::gateway_endpoints(&observation.kubernetes, of_site);
         let asked: Vec<_> = endpoints
@@ -102,12 +97,12 @@ pub(super) async fn read(
             .map(|it| ask_gateway(&shared.context.http, it, storage, !pushed.is_empty()))
             .collect();
         let own: Vec<_> = futures::stream::iter(asked).buffer_unordered(AT_ONCE).collect().await;
-        seen.answers = Answers { own: own.into_iter().flatten().collect(), pushed, failed_syncs: None };
+        seen.view.answers = Answers { own: own.into_iter().flatten().collect(), pushed, failed_syncs: None };
         if !endpoints.is_empty()
             && memory.syncs_read_at.is_none_or(|at| !(0..29).contains(&now.seconds_since(at)))
         {
             memory.syncs_read_at = Some(now);
-            seen.answers.failed_syncs = ask_failed_syncs(&seen.http, storage, &endpoints).await;
+            seen.view.answers.failed_syncs = ask_failed_syncs(&seen.http, storage, &endpoints).await;
         }
     }
     seen
@@ -139,7 +134,12 @@ fn of_members(observation: &Observation, memory: &site::Memory) -> Result<Storag
     Ok(Storage { core: core.clone(), views, endpoints: load::endpoints(view, memory), factor, host: None })
 }
 
-async fn of_edge(shared: &Shared, to: &ConnectTo, view: &mut KubernetesView, memory: &mut Memory) -> Seen {
+async fn of_edge(
+    shared: &Shared,
+    to: &ConnectTo,
+    view: &mut KubernetesView,
+    memory: &mut Memory,
+) -> GatewayReads {
     let namespace = view.cluster.namespace().unwrap_or_default();
     let (mut target, mut is_target_gone) = (Ok(None), false);
     if let Some(name) = to.cluster_ref.as_ref().map(|it| &it.name) {
@@ -182,7 +182,8 @@ async fn of_edge(shared: &Shared, to: &ConnectTo, view: &mut KubernetesView, mem
         }
     }
     memory.last = memory.last.take().or(last);
-    Seen { site, storage, answers: Answers::default(), http, target: target.ok().flatten(), is_target_gone }
+    let view = GatewayView { site, storage, answers: Answers::default(), target: target.ok().flatten() };
+    GatewayReads { view, http, is_target_gone }
 }
 
 fn has_url(to: &ConnectTo) -> bool {

@@ -1,5 +1,4 @@
-//! The I/O of a hold or a replacement: writes the status, publishes the Events and performs the actions of a
-//! [`ServiceStep`].
+//! The I/O of a hold or a replacement: the dry runs, the Events and the actions of a [`ServiceStep`].
 
 use holdfast_crds::operations::requests::Disruptive;
 use holdfast_crds::reports::conditions::Condition;
@@ -10,26 +9,27 @@ use kube::ResourceExt as _;
 use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Action, Answer, Clients, Endpoints, Event, Outcome, Refusal};
+use crate::decision::DryRun;
 use crate::node_names::Places;
 use crate::operations::maintenance::{self, ServiceStep};
-use crate::status::Parts;
 
 /// The maximum number of attempts to protect a request in one reconcile.
 const KEEP_TRIES: usize = 3;
 
-/// Dry-runs the upcoming writes against the API server and its admission webhooks. `None` if an object changed after it was
-/// read, or the server is too busy to answer.
-pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<Option<Result<(), String>>, Error> {
+/// Dry-runs the upcoming writes against the API server and its admission webhooks.
+pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<DryRun, Error> {
     for action in checks {
         match shared.context.write(action).await? {
             Outcome::Executed(_) => {}
-            Outcome::NotExecuted(Refusal::Conflict(_) | Refusal::Later(_)) => return Ok(None),
+            Outcome::NotExecuted(Refusal::Conflict(_) | Refusal::Later(_)) => {
+                return Ok(DryRun::Inconclusive);
+            }
             // A fail-closed webhook that is down answers so: the real write would fail as well.
-            Outcome::Unknown(why) => return Ok(Some(Err(why))),
-            Outcome::NotExecuted(refusal) => return Ok(Some(Err(refusal.to_string()))),
+            Outcome::Unknown(why) => return Ok(DryRun::Evaluated(Err(why))),
+            Outcome::NotExecuted(refusal) => return Ok(DryRun::Evaluated(Err(refusal.to_string()))),
         }
     }
-    Ok(Some(Ok(())))
+    Ok(DryRun::Evaluated(Ok(())))
 }
 
 /// Protects the requests that Flux would remove, before anything depends on them. Then reads the object again.
@@ -54,17 +54,6 @@ pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result
         }
     }
     Ok(live)
-}
-
-/// Adds the decision to this reconcile's status write.
-pub(crate) fn add_to_status(step: &ServiceStep, parts: &mut Parts) -> Result<(), Error> {
-    parts.remember("nodeLocalService", step.service.as_ref()).map_err(Error::Status)?;
-    let spent = Some(&step.spent).filter(|spent| !spent.is_empty());
-    parts.remember("spentRequests", spent).map_err(Error::Status)?;
-    for (kind, condition) in step.conditions() {
-        parts.set_or_remove(kind, condition.cloned());
-    }
-    Ok(())
 }
 
 /// Publishes one Event and one log line for each new reason.

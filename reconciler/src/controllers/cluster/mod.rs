@@ -1,7 +1,7 @@
 //! The controller loop: when each cluster is reconciled, and the order of work in a reconciliation.
 //!
 //! A reconciliation reads its inputs (the cluster live, other objects from caches, Garage through one live endpoint),
-//! calls the pure steps, writes the status once, and performs the actions. Anything that must survive a crash is in the
+//! calls the pure `decision`, writes the status once, and performs the actions. Anything that must survive a crash is in the
 //! status before an action depends on it. If the status write fails, no action is performed.
 
 use std::collections::{HashMap, HashSet};
@@ -26,16 +26,17 @@ use crate::operations::proof;
 use crate::site;
 use crate::site_objects::caches::{self, ClusterMeta, Wake, Wakes};
 
+mod actions;
 mod admission_io;
 mod content_io;
 mod disk_check_io;
-mod disruption_io;
 mod events;
 mod factor_io;
 mod federation_io;
 mod gateways_io;
 mod gateways_read;
 mod health_metrics;
+mod inputs;
 mod ledger_io;
 mod maintenance_io;
 #[cfg(feature = "simulation")]
@@ -43,9 +44,9 @@ mod measured;
 mod memory;
 mod metrics;
 mod monitoring_io;
+mod needs;
 mod observation;
 mod read;
-mod rebuild_io;
 mod reconcile;
 mod remote_io;
 mod removal_io;
@@ -54,8 +55,6 @@ mod rollout_io;
 mod rpc_secret_io;
 mod site_metrics;
 mod status_write;
-#[cfg(test)]
-pub(crate) use maintenance_io::add_to_status;
 
 #[cfg(feature = "simulation")]
 pub use measured::Passes;
@@ -70,8 +69,6 @@ const GATHER: Duration = Duration::from_millis(300);
 const IDLE: Duration = Duration::from_secs(60);
 /// The delay after a failed reconcile.
 const FAILED: Duration = Duration::from_secs(10);
-/// Deadline of one read of the API server.
-const READ_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The reconciler's settings, from the flags of `serve`.
 #[derive(Debug, Clone)]
@@ -85,7 +82,7 @@ pub struct Settings {
 /// Why a reconcile failed. The next one retries, and nothing is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The API server could not be read.
+    /// The API server could not be read. The operator reports [`Self::Load`] instead, which has the cause.
     #[error("{0} could not be read from the API server")]
     Read(&'static str),
     /// The inputs of the reconcile could not be read.
@@ -107,9 +104,10 @@ impl From<NotLeading> for Error {
 
 impl Error {
     /// The kind of error as one word. The full message may quote a server's response.
-    const fn word(&self) -> &'static str {
+    fn word(&self) -> &'static str {
         match self {
             Self::Read(_) => "not read",
+            Self::Load(why) if why.starts_with(read::UNREAD) => "not read",
             Self::Load(_) => "not loaded",
             Self::Status(_) => "status not written",
             Self::NotLeading => "not leading",

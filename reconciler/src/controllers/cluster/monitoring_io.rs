@@ -6,8 +6,9 @@ use holdfast_crds::reports::conditions::{Condition, ConditionType, MonitoringRea
 use kube::api::{Api, DynamicObject};
 
 use super::read::Live;
-use super::{Error, READ_DEADLINE, Shared};
+use super::{Error, Shared};
 use crate::act::{Action, Answer, Object, Outcome, Refusal, Target};
+use crate::controller_runtime::api_read;
 use crate::site::resources::monitoring::{self, Found, MonitorPlan};
 use crate::status::Parts;
 
@@ -74,16 +75,18 @@ async fn read(shared: &Shared, target: &Target) -> Result<Found, String> {
     let namespace = target.namespace.as_deref().unwrap_or_default();
     let api: Api<DynamicObject> =
         Api::namespaced_with(shared.context.client.clone(), namespace, &target.kind.api_resource());
-    match tokio::time::timeout(READ_DEADLINE, api.get(&target.name)).await {
-        Ok(Ok(object)) => Ok(Found::Object(serde_json::json!(object))),
-        // The API server names the object only if it knows the kind.
-        Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
-            let is_named = status.details.as_ref().is_some_and(|details| details.name == target.name);
-            Ok(if is_named { Found::Nothing } else { Found::NoCrd })
+    let found = async {
+        match api.get(&target.name).await {
+            Ok(object) => Ok(Found::Object(serde_json::json!(object))),
+            // The API server names the object only if it knows the kind.
+            Err(kube::Error::Api(status)) if status.code == 404 => {
+                let is_named = status.details.as_ref().is_some_and(|details| details.name == target.name);
+                Ok(if is_named { Found::Nothing } else { Found::NoCrd })
+            }
+            Err(error) => Err(error),
         }
-        Ok(Err(kube::Error::Api(status))) => Err(format!("{target} cannot be read: {}", status.message)),
-        Ok(Err(_)) | Err(_) => Err(format!("{target} cannot be read: the API server did not respond")),
-    }
+    };
+    api_read::within(found).await.map_err(|cause| format!("{target} cannot be read: {cause}"))
 }
 
 /// Performs the write.

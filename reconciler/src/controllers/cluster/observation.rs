@@ -14,7 +14,7 @@ use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_with_gateways,
     worker_variables,
 };
-use crate::operations::maintenance::{self, LiveObjects};
+use crate::operations::maintenance;
 use crate::operations::{disruption, proof, proof_input};
 use crate::site;
 use crate::site_objects::load;
@@ -99,12 +99,6 @@ async fn ask_members(
         garage.worker_variables = worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
     }
     garage
-}
-
-/// Reads the member of a hold or a replacement live, if there is one.
-pub(super) async fn read_member(shared: &Shared, view: &KubernetesView) -> Option<LiveObjects> {
-    let member = maintenance::live_member(&view.cluster)?;
-    crate::backend::of(&member).fetch(&shared.context.client, view, shared.settings.pools.manage).await
 }
 
 /// The view when no process can be queried.

@@ -10,13 +10,17 @@ use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use kube::api::GetParams;
 use kube::client::Body;
-use kube::core::{ObjectMeta, Request};
+use kube::core::{ObjectMeta, Request, Status};
 use kube::{Client, Resource as _, ResourceExt as _};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::{Error, READ_DEADLINE};
+use super::Error;
 use crate::act::{Kind, Target};
+use crate::controller_runtime::api_read::{self, Cause};
+
+/// How the message about a failed read begins.
+pub(super) const UNREAD: &str = "the GarageCluster could not be read from the API server";
 
 /// A GarageCluster, live.
 pub struct Live {
@@ -67,22 +71,24 @@ pub fn unreadable(field: &str) -> String {
 
 /// Reads what there is.
 pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stored, Error> {
-    let unread = || Error::Read("the GarageCluster");
+    let unread = |cause: Cause| Error::Load(format!("{UNREAD}: {cause}"));
     let path = GarageCluster::url_path(&(), Some(namespace));
-    let request = Request::new(path).get(name, &GetParams::default()).map_err(|_| unread())?;
     let read = async {
-        let (head, body) = client.send(request.map(Body::from)).await.ok()?.into_parts();
-        Some((head, body.collect_bytes().await.ok()?))
+        let request =
+            Request::new(path).get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
+        let (head, body) = client.send(request.map(Body::from)).await?.into_parts();
+        Ok((head, body.collect_bytes().await?))
     };
-    let answer = tokio::time::timeout(READ_DEADLINE, read).await.ok().flatten();
-    let (head, body) = answer.ok_or_else(unread)?;
+    let (head, body) = api_read::within(read).await.map_err(unread)?;
     if head.status == StatusCode::NOT_FOUND {
         return Ok(Stored::Gone);
     }
     if !head.status.is_success() {
-        return Err(unread());
+        let status =
+            serde_json::from_slice::<Status>(&body).unwrap_or_default().with_code(head.status.as_u16());
+        return Err(unread(kube::Error::Api(Box::new(status)).into()));
     }
-    let raw: Value = serde_json::from_slice(&body).map_err(|_| unread())?;
+    let raw: Value = serde_json::from_slice(&body).map_err(|_| unread(Cause::Malformed))?;
     let date = head.headers.get(DATE).and_then(|date| date.to_str().ok());
     let answered_at = date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp()));
     if let Ok(cluster) = GarageCluster::deserialize(&raw) {
@@ -92,7 +98,7 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
     let read = serde_path_to_error::deserialize::<_, GarageCluster>(&raw);
     let field = read.err().map(|error| error.path().to_string()).unwrap_or_default();
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());
-    cluster.metadata = ObjectMeta::deserialize(&raw["metadata"]).map_err(|_| unread())?;
+    cluster.metadata = ObjectMeta::deserialize(&raw["metadata"]).map_err(|_| unread(Cause::Malformed))?;
     Ok(Stored::Unreadable(Live { raw, cluster: Arc::new(cluster), answered_at }, field))
 }
 

@@ -1,4 +1,4 @@
-//! The I/O of a removal: writes its status, publishes its Events and performs its actions.
+//! The I/O of a removal: publishes its Events and performs its actions.
 
 use holdfast_crds::reports::conditions::ConditionType;
 
@@ -7,14 +7,6 @@ use super::{Error, Shared, events};
 use crate::act::{Clients, Endpoints};
 use crate::node_names::Places;
 use crate::operations::removal::Outcome;
-use crate::status::Parts;
-
-/// Puts the outcome into the one status write of this reconciliation.
-pub(super) fn add_to_status(outcome: &Outcome, parts: &mut Parts) -> Result<(), Error> {
-    parts.remember("memberRemoval", outcome.record.as_ref()).map_err(Error::Status)?;
-    parts.set_or_remove(ConditionType::MemberRemoved, outcome.condition.clone());
-    Ok(())
-}
 
 /// Publishes a new reason, then performs the actions up to the first that fails. Returns whether the next step is due at once.
 pub(super) async fn act(

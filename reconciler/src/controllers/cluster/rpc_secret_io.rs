@@ -1,44 +1,18 @@
-//! The I/O of a change of the RPC secret: reads the keys, writes its status and performs its actions.
+//! The I/O of a change of the RPC secret: reads the keys and performs its actions.
 
 use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::operations::requests::Disruptive;
 use holdfast_crds::reports::conditions::ConditionType;
-use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, ResourceExt as _};
 
-use super::memory::Memory;
 use super::read::{self, Live};
 use super::{Error, Shared, events};
 use crate::node_names::Places;
-use crate::operations::rpc_secret::{self, Decision, Facts, Keys};
-use crate::site::{self, SitePlan};
-use crate::status::Parts;
+use crate::operations::rpc_secret::{Decision, Keys};
 
-/// Decides the next step, and adds it to this reconcile's status write.
-pub(super) async fn decide(
-    shared: &Shared,
-    site: &site::Input<'_>,
-    plan: &SitePlan,
-    memory: &Memory,
-    parts: &mut Parts,
-    now: Time,
-) -> Result<Decision, Error> {
-    let view = &site.observation.kubernetes;
-    let facts = Facts { site, paused: memory.paused(view, plan, now.timestamp()), keys: None, now };
-    let mut decision = rpc_secret::step(&facts);
-    if decision.needs_keys {
-        let keys = read_keys(shared, &view.cluster).await;
-        let keys = keys.map_err(|error| format!("the GarageKeys could not be listed ({error})"));
-        decision = rpc_secret::step(&Facts { keys: Some(&keys), ..facts });
-    }
-    parts.remember("rpcSecretChange", decision.record.as_ref()).map_err(Error::Status)?;
-    parts.set_or_remove(ConditionType::RpcSecretChanged, decision.condition.clone());
-    Ok(decision)
-}
-
-async fn read_keys(shared: &Shared, cluster: &GarageCluster) -> kube::Result<Keys> {
+pub(super) async fn read_keys(shared: &Shared, cluster: &GarageCluster) -> kube::Result<Keys> {
     let (client, site) = (&shared.context.client, Name::of(cluster));
     let list = async |namespace: Option<&str>, resource: ApiResource| {
         let api: Api<DynamicObject> = match namespace {

@@ -1,9 +1,6 @@
 //! Writes the status of a cluster, and handles conflicts and pruned fields.
 
-use holdfast_crds::reports::conditions::{
-    Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
-    GatewayReason, OutOfServiceReason,
-};
+use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -115,58 +112,7 @@ async fn keep(
         {
             tracing::debug!(?outcome, "event");
         }
-        memory.pruned = Some((fields, now.as_second() + CONTESTED));
+        memory.guards.pruned = Some((fields, now.as_second() + CONTESTED));
     }
     memory.last = Some(stored["status"].clone());
-}
-
-/// H12: the status of a cluster that is no longer observed, whose conditions may be out of date.
-pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
-    let mut parts = Parts::default();
-    let is_present = |kind: ConditionType| {
-        status["conditions"].as_array().into_iter().flatten().any(|c| c["type"] == kind.as_str())
-    };
-    let mut unknown = |kind: ConditionType, reason: &'static str, message: String| {
-        if is_present(kind) {
-            parts.set(kind, Condition::unknown(reason, message));
-        }
-    };
-    unknown(
-        ConditionType::FullyReplicated,
-        FullyReplicatedReason::NotObserved.as_str(),
-        format!("redundancy cannot be observed: {why}"),
-    );
-    unknown(
-        ConditionType::DisruptionAllowed,
-        DisruptionReason::NotObserved.as_str(),
-        format!("do not take a node down, because the state of the site is unknown: {why}"),
-    );
-    unknown(
-        ConditionType::ContentVerified,
-        ContentReason::NotObserved.as_str(),
-        format!("the content cannot be observed: {why}"),
-    );
-    for kind in [ConditionType::FederationReady, ConditionType::FederationVerified] {
-        unknown(
-            kind,
-            FederationReason::NotObserved.as_str(),
-            format!("the federation cannot be observed: {why}"),
-        );
-    }
-    unknown(
-        ConditionType::GatewaysReady,
-        GatewayReason::StorageNotObserved.as_str(),
-        format!("the gateways cannot be observed: {why}"),
-    );
-    let service = &status["nodeLocalService"];
-    let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {
-        (Some(pool), Some(node)) => format!("{pool}/{node}"),
-        _ => "the member".to_owned(),
-    };
-    unknown(
-        ConditionType::NodeLocalOutOfService,
-        OutOfServiceReason::NotObserved.as_str(),
-        format!("do not touch the disk of {member}, because its state is unknown: {why}"),
-    );
-    parts
 }

@@ -163,7 +163,10 @@ impl Client {
         deadline: Duration,
     ) -> Result<Vec<u8>, Error> {
         let request = self.request(method, url, body, token)?;
-        with_deadline(deadline, endpoint, fetch(&self.http, request, read_body)).await
+        let answer = with_deadline(deadline, endpoint, fetch(&self.http, request, read_body)).await;
+        answer.inspect_err(
+            |error| tracing::debug!(call = endpoint, url = %self.url, %error, "call to Garage failed"),
+        )
     }
 
     fn request(

@@ -2,7 +2,7 @@
 //! Pure. Its rules, N30 and N31, are in `docs/src/rules/members.md`.
 //!
 //! Rolling reboots and rollouts wait for it. It launches no repair: a node that was down catches up through the table
-//! comparison that Garage runs automatically.
+//! comparison that Garage runs automatically. [`step`] decides whether the nodes have caught up, and `verdicts` what may go down.
 
 mod catch_up;
 pub mod faults;
@@ -10,6 +10,7 @@ pub(crate) mod majority;
 mod placement;
 #[cfg(test)]
 mod tests;
+pub(crate) mod verdicts;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
-pub(crate) use placement::{shared_machine, with_obstacle};
+pub(crate) use placement::shared_machine;
 
 pub use crate::compat::items::disruption::Step;
 pub use crate::compat::items::is_judged;

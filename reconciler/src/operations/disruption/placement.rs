@@ -1,4 +1,4 @@
-//! What the placement of members, and their ability to restart, mean for `DisruptionAllowed` (N72, N73).
+//! What the placement of members means for `DisruptionAllowed` (N72).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,6 @@ use holdfast_crds::reports::conditions::DisruptionReason as Reason;
 
 use super::{Condition, Machine};
 use crate::observe::{Layout, ZoneRedundancy};
-use crate::site::members::obstacle::{Cause, Obstacle};
 
 /// N72: the answer for a site on which one Node can take several copies of the same data with it. Garage keeps the copies in
 /// different zones where there are enough of them, so members of one such zone may share a Node.
@@ -39,15 +38,6 @@ pub(crate) fn shared_machine(
         }
     }
     None
-}
-
-/// N73: the answer while a member would not start again. A deleted claim comes before every other reason, because it loses data.
-pub(crate) fn with_obstacle(condition: Condition, obstacle: Option<&Obstacle>) -> Condition {
-    let would_be_allowed = condition.is_true() || condition.reason == Reason::CatchingUp;
-    match obstacle.filter(|it| would_be_allowed || it.cause <= Cause::DeletedFiles) {
-        Some(obstacle) => Condition::no(Reason::PreconditionsNotMet, obstacle.message.clone()),
-        None => condition,
-    }
 }
 
 #[cfg(test)]

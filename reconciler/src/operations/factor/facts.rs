@@ -46,6 +46,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) repaired: Option<&'a str>,
     /// Whether the ledger says that this change was completed; `None` if it was not read.
     pub(crate) is_in_ledger: Option<bool>,
+    /// Why the ledger could not be read.
+    pub(crate) ledger_error: Option<crate::garage::Error>,
     pub(crate) timings: &'a Timings,
     pub(crate) now: Time,
 }

@@ -109,10 +109,9 @@ impl<'a> Run<'a> {
 
     /// X10: the members have the new layout. Only the ledger shows whether they also have their metadata.
     fn resume(&mut self, members: &[Member], core: &Core) -> Advanced {
-        let is_completed = self.facts.is_in_ledger.ok_or(
-            "this GarageCluster was created with the request, and the ledger in Garage cannot be read yet. If you know that the change was \
-             completed, remove the annotation and keep the factor",
-        )?;
+        let is_completed = self.facts.is_in_ledger.ok_or_else(|| { format!(
+                "this GarageCluster was created with the request, and the ledger in Garage cannot be read yet{}. If you know that \
+                 the change was completed, remove the annotation and keep the factor", self.ledger_error()) })?;
         self.change.evidence.was_completed = is_completed;
         if is_completed {
             return Ok(self.enter(Phase::Opening, "the ledger shows that the change was completed"));

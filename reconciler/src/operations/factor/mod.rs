@@ -320,7 +320,11 @@ impl Run<'_> {
     fn verify(&mut self) -> Advanced {
         if self.change.opened_at.is_none() {
             // X10: the members served already when this GarageCluster was created.
-            if self.facts.is_in_ledger.ok_or("the ledger in Garage cannot be read yet")? {
+            if self
+                .facts
+                .is_in_ledger
+                .ok_or_else(|| format!("the ledger in Garage cannot be read yet{}", self.ledger_error()))?
+            {
                 self.change.evidence.was_completed = true;
                 return Ok(self.enter(Phase::Completed, ""));
             }
@@ -337,7 +341,11 @@ impl Run<'_> {
         if self.facts.is_in_ledger == Some(true) {
             return Ok(());
         }
-        Err("the result is being recorded in the ledger in Garage".to_owned())
+        Err(format!("the result is being recorded in the ledger in Garage{}", self.ledger_error()))
+    }
+
+    fn ledger_error(&self) -> String {
+        self.facts.ledger_error.map(|error| format!(" (ListAdminTokens: {error})")).unwrap_or_default()
     }
 
     fn roll_back(&mut self, members: &[Member]) -> Advanced {

@@ -1,10 +1,11 @@
 //! F16 and F18: every change of a federation's layout passes here. Pure.
 
 use holdfast_crds::operations::federation::{SiteReport, Swap};
-use holdfast_crds::reports::conditions::IdentityReplacedReason;
+use holdfast_crds::reports::conditions::{Condition, IdentityReplacedReason};
 use holdfast_crds::reports::status::{ServicePhase, Time};
 use holdfast_crds::resources::spec::SiteRole;
 
+use super::Input;
 use super::probe::Probe;
 use super::survey::Survey;
 use crate::act::Action;
@@ -35,48 +36,59 @@ fn obstacle(survey: &Survey, observation: &Observation, probes: &[Probe]) -> Opt
         .or_else(|| if survey.is_independent() { survey.not_read() } else { survey.lacks_turn() })
 }
 
-/// What became of the changes that were planned for this site's own sake.
+/// Which of the changes that were planned for this site's own sake may be made.
 #[derive(Debug, Default)]
-pub(super) struct Guarded {
+pub(crate) struct Guarded {
     /// A role is to change.
     pub(super) is_wanted: bool,
-    /// Why that was withheld.
+    /// Why that is withheld.
     pub(super) waits: Option<String>,
     /// What a Follower asks of the Writer instead.
     pub(super) swap: Option<Swap>,
+    /// A replacement may not even skip a dead node: that is left to the Writer, or the sites are in conflict.
+    bars_replacement: bool,
+    /// What the condition of the replacement says about the Writer.
+    remark: String,
 }
 
-/// Removes the actions on the layout that this site may not perform.
-pub(super) fn guard(
-    survey: &Survey,
-    observation: &Observation,
-    probes: &[Probe],
-    of_site: &mut Vec<Action>,
-    maintenance: &mut ServiceStep,
-) -> Guarded {
-    let mut guarded = Guarded::default();
-    if survey.record.own.role != Some(SiteRole::Writer) {
-        guarded.swap = requested_swap(maintenance);
-        maintenance.actions.retain(|action| !is_about_layout(action));
-        let writer = survey.writers().first().copied();
-        if let Some((condition, _)) = maintenance.identity_replaced.as_mut().zip(guarded.swap.as_ref()) {
-            let objection =
-                survey.conflict().or_else(|| survey.no_writer()).or_else(|| writer?.objection.clone());
-            let objection = objection.map(|why| format!(", which waits: {why}")).unwrap_or_default();
-            condition.message =
-                format!("{}. The layout is changed by the Writer{objection}", condition.message);
+impl Guarded {
+    pub(crate) const fn permits(&self, action: &Action) -> bool {
+        self.waits.is_none() || !action.changes_roles()
+    }
+
+    /// The part of a planned hold or replacement that this site performs itself.
+    pub(crate) fn own_part(&self, planned: ServiceStep) -> ServiceStep {
+        let is_own = |it: &Action| self.permits(it) && !(self.bars_replacement && is_about_layout(it));
+        ServiceStep {
+            actions: planned.actions.into_iter().filter(is_own).collect(),
+            identity_replaced: planned
+                .identity_replaced
+                .map(|it| Condition { message: it.message + &self.remark, ..it }),
+            ..planned
         }
     }
-    guarded.is_wanted = of_site.iter().chain(&maintenance.actions).any(Action::changes_roles);
-    if survey.conflict().is_some() {
-        maintenance.actions.retain(|action| !is_about_layout(action));
+}
+
+/// Decides which actions on the layout this site may perform.
+pub(super) fn guard(input: &Input<'_>) -> Guarded {
+    let Input { survey, maintenance, .. } = *input;
+    let is_writer = survey.record.own.role == Some(SiteRole::Writer);
+    let swap = requested_swap(maintenance).filter(|_| !is_writer);
+    let remark = swap.as_ref().map(|_| {
+        let objection = (survey.conflict())
+            .or_else(|| survey.no_writer())
+            .or_else(|| survey.writers().first()?.objection.clone());
+        let objection = objection.map(|why| format!(", which waits: {why}")).unwrap_or_default();
+        format!(". The layout is changed by the Writer{objection}")
+    });
+    let is_wanted = input.changes_roles || is_writer && maintenance.actions.iter().any(Action::changes_roles);
+    Guarded {
+        is_wanted,
+        waits: obstacle(survey, input.site.observation, input.probes).filter(|_| is_wanted),
+        swap,
+        bars_replacement: !is_writer || survey.conflict().is_some(),
+        remark: remark.unwrap_or_default(),
     }
-    guarded.waits = obstacle(survey, observation, probes).filter(|_| guarded.is_wanted);
-    if guarded.waits.is_some() {
-        of_site.retain(|action| !action.changes_roles());
-        maintenance.actions.retain(|action| !action.changes_roles());
-    }
-    guarded
 }
 
 /// The replacement that is changing the layout. It has a role only if it would apply that now.

@@ -12,7 +12,7 @@ mod report;
 mod reports;
 mod survey;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod turn;
 
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ use self::report::Findings;
 pub(crate) use self::reports::Write;
 pub(crate) use self::survey::{Sources, Survey, is_federated};
 use crate::act::Action;
-use crate::garage::Endpoint;
+use crate::garage::{Endpoint, StagedChange};
 use crate::observe::{KubernetesView, Observation, evaluate};
 use crate::operations::maintenance::ServiceStep;
 use crate::operations::proof::{ProofDecision, Timings};
@@ -93,6 +93,11 @@ pub(crate) struct Input<'a> {
     pub(crate) endpoints: &'a [Endpoint],
     pub(crate) proof: &'a ProofDecision,
     pub(crate) local: Local,
+    /// The members or the gateways need a change of roles.
+    pub(crate) changes_roles: bool,
+    pub(crate) maintenance: &'a ServiceStep,
+    /// E8: what the roles of the gateways need from the Writer. `None` if that is not known.
+    pub(crate) gateway_roles: Option<&'a [StagedChange]>,
     pub(crate) timings: &'a Timings,
 }
 
@@ -107,6 +112,7 @@ pub(crate) struct Decision {
     pub(crate) withheld: Option<Condition<DisruptionReason>>,
     /// What it must add to a True.
     pub(crate) note: String,
+    pub(crate) layout: layout::Guarded,
     /// They depend on nothing that is stored.
     pub(crate) dials: Vec<Dial>,
     /// To be performed after the status write has succeeded, until one is not executed.
@@ -118,13 +124,8 @@ pub(crate) struct Decision {
     pub(crate) wake_after: Duration,
 }
 
-/// Decides one reconcile, and removes from `of_site` and `maintenance` the changes of the layout that this site may not make.
-pub(crate) fn step(
-    input: &Input<'_>,
-    of_site: &mut Vec<Action>,
-    maintenance: &mut ServiceStep,
-    now: Time,
-) -> Decision {
+/// Decides one reconcile.
+pub(crate) fn step(input: &Input<'_>, now: Time) -> Decision {
     let (survey, observation) = (input.survey, input.site.observation);
     let cluster = &observation.kubernetes.cluster;
     let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
@@ -138,8 +139,12 @@ pub(crate) fn step(
     let actions = external::follow(survey, observation, now, &mut findings);
     record.own.zones = external::zones(input.site, now).unwrap_or(record.own.zones);
     record.for_writer = external::for_writer(survey, input.site, now, &mut findings);
+    if let Some(changes) = input.gateway_roles {
+        let describe = |it: &StagedChange| (it.id, it.role.clone().map(|role| (role.zone, role.tags)));
+        record.own.gateway_roles = changes.iter().map(describe).collect();
+    }
 
-    let guarded = layout::guard(survey, observation, probes, of_site, maintenance);
+    let guarded = layout::guard(input);
     guarded
         .waits
         .iter()
@@ -148,7 +153,7 @@ pub(crate) fn step(
     record.own.objection = swap.as_ref().err().map(|why| cut(why.clone(), 500));
     record.own.swap.clone_from(&guarded.swap);
 
-    let (withheld, note) = follow_turn(input, maintenance, &guarded, &mut record, now);
+    let (withheld, note) = follow_turn(input, &guarded, &mut record, now);
     describe_site(input, &mut record.own);
     let stored = cluster.federation().map(|it| &it.own);
     let is_due = record
@@ -169,6 +174,7 @@ pub(crate) fn step(
         record,
         withheld,
         note,
+        layout: guarded,
         dials,
         swap: swap.unwrap_or_default(),
         actions,
@@ -227,12 +233,11 @@ fn is_cordoned(view: &KubernetesView) -> bool {
 /// F15: asks for the turn, keeps it or gives it up. Returns what `DisruptionAllowed` must say instead of True, and what it adds to one.
 fn follow_turn(
     input: &Input<'_>,
-    maintenance: &ServiceStep,
     layout: &layout::Guarded,
     record: &mut Federation,
     now: Time,
 ) -> (Option<Condition<DisruptionReason>>, String) {
-    let (survey, local) = (input.survey, input.local);
+    let Input { survey, local, maintenance, .. } = *input;
     let Observation { kubernetes: view, garage } = input.site.observation;
     let waiting = |why: String| {
         Condition::no(DisruptionReason::WaitingForTurn, format!("do not take a node down: {why}"))

@@ -15,6 +15,7 @@ use super::reports::{self, Published};
 use super::turn;
 use crate::garage::ledger::Stored;
 use crate::garage::{Role, StagedChange};
+use crate::observe::kubernetes::UNREAD_GARAGE_NODES;
 use crate::observe::{Core, KubernetesView, Observation, OtherSites, evaluate};
 use crate::operations::proof::Timings;
 use crate::site::{self, recovery};
@@ -103,7 +104,7 @@ impl Survey {
         };
         match (core, sources.ledger) {
             _ if view.garage_nodes.is_none() => {
-                survey.unread = Some("the GarageNodes could not be read".to_owned());
+                survey.unread = Some(UNREAD_GARAGE_NODES.to_owned());
             }
             (Some(core), Ok(ledger)) => survey.read_ledger(sources, core, ledger),
             (_, Err(why)) => survey.unread = Some(why.to_owned()),
@@ -357,12 +358,6 @@ impl Survey {
             ))
         };
         self.unknown_proof().or_else(unmanaged).or_else(unverified).map_or(Ok(()), Err)
-    }
-
-    /// E8: adds to this site's report what the roles of its gateways need from the Writer.
-    pub(crate) fn ask_writer(&mut self, changes: &[StagedChange]) {
-        let describe = |it: &StagedChange| (it.id, it.role.clone().map(|role| (role.zone, role.tags)));
-        self.record.own.gateway_roles = changes.iter().map(describe).collect();
     }
 
     /// On the Writer: what the other sites ask for their gateways. A site can name no node of another.

@@ -15,7 +15,7 @@ use super::*;
 use crate::act::Kind;
 use crate::garage::Dialed;
 use crate::garage::ledger::Stored;
-use crate::observe::{Layout, NodeState, OtherSites, PeerView, Role};
+use crate::observe::{Layout, NodeState, OtherSites, Role};
 use crate::testing::sim::pools::{NAME, NAMESPACE, World, id, now};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
@@ -31,7 +31,6 @@ struct Case {
     is_ledger_read: bool,
     probes: Vec<Probe>,
     attempts: Attempts,
-    local: Local,
     now: Time,
     /// Of the last reconcile: whether it changes the layout, and what it told the other decisions.
     changes_layout: bool,
@@ -42,20 +41,34 @@ fn role(zone: &str) -> Role {
     Role { zone: zone.to_owned(), capacity: Some(1 << 30), tags: vec![format!("cluster-uid:{zone}")] }
 }
 
+/// Gives the node of `west` its role, and returns the report of that site.
+pub(crate) fn add_west(world: &mut World) -> SiteReport {
+    world.layout.roles.insert(id(WEST), role("west"));
+    let mut west = SiteReport::default();
+    west.zones = ["west".to_owned()].into();
+    (west.id, west.name, west.zone) = ("uid".to_owned(), "objects/store".to_owned(), "west".to_owned());
+    (west.role, west.nodes, west.caught_up) = (Some(SiteRole::Follower), [id(WEST)].into(), true);
+    (west.layout_version, west.layout_digest) = (world.layout.version, reports::digest(&world.layout));
+    west
+}
+
+pub(crate) fn ledger(reports: &[SiteReport]) -> Vec<Stored> {
+    let stored = |report: &SiteReport| Stored {
+        token: report.id.clone(),
+        created: now(),
+        entry: reports::entry(report),
+    };
+    reports.iter().map(stored).collect()
+}
+
 impl Case {
     fn new() -> Self {
-        Self::of(World::on_claims(&NODES))
+        Self::of(World::settled(true))
     }
 
     fn of(mut world: World) -> Self {
-        world.settle();
-        world.layout.roles.insert(id(WEST), role("west"));
+        let west = add_west(&mut world);
         world.queues = [0x11, 0x22, 0x33, WEST, NEW].map(|node| (id(node), 0)).into();
-        let mut west = SiteReport::default();
-        west.zones = ["west".to_owned()].into();
-        (west.id, west.name, west.zone) = ("uid".to_owned(), "objects/store".to_owned(), "west".to_owned());
-        (west.role, west.nodes, west.caught_up) = (Some(SiteRole::Follower), [id(WEST)].into(), true);
-        (west.layout_version, west.layout_digest) = (world.layout.version, reports::digest(&world.layout));
         let mut case = Self {
             world,
             up: [id(WEST)].into(),
@@ -63,7 +76,6 @@ impl Case {
             is_ledger_read: true,
             probes: Vec::new(),
             attempts: Attempts::new(),
-            local: Local { is_caught_up: true, may_disrupt: true, ..Local::default() },
             now: Time::new(now()),
             changes_layout: false,
             told: OtherSites::NONE,
@@ -90,6 +102,7 @@ impl Case {
 
     fn node(&self, address: Option<&str>) -> NodeState {
         NodeState {
+            is_up: true,
             addr: address.map(|it| it.parse().unwrap()),
             ..self.world.garage().core.unwrap().nodes[&id(0x11)].clone()
         }
@@ -124,70 +137,29 @@ impl Case {
         self.world.put(Kind::GarageNode, object);
     }
 
-    /// One reconcile, whose record is stored.
+    /// One reconcile, whose status is stored and whose actions are lost.
     fn step(&mut self) -> Decision {
         let mut observation = self.world.observe();
         let remote = self.up.iter().map(|id| (*id, self.node(Some("10.9.0.1:3901"))));
         observation.garage.core.as_mut().unwrap().nodes.extend(remote);
-        let core = observation.garage.core.as_ref().unwrap();
-        let up = core.nodes.iter().filter(|(_, node)| node.is_up).map(|(id, _)| *id).collect();
-        let view = PeerView { health: core.health.clone(), up, heard: BTreeMap::new() };
-        observation.garage.peer_views =
-            Some(self.world.running().into_iter().map(|(_, id)| (id, Ok(view.clone()))).collect());
-        let (memory, timings) = (self.world.memory(&observation), Timings::default());
-        let stored = |report: &SiteReport| Stored {
-            token: report.id.clone(),
-            created: now(),
-            entry: reports::entry(report),
-        };
-        let ledger: Vec<Stored> = self.others.iter().map(stored).collect();
+        let mut scene = self.world.scene(observation, self.now.timestamp()).catching_up_at_once();
+        scene.observation.garage.workers.retain(|id, _| self.world.queues.contains_key(id));
+        let ledger = ledger(&self.others);
         let ledger = if self.is_ledger_read { Ok(ledger.as_slice()) } else { Err("no answer") };
-        let sources = Sources {
-            observation: &observation,
-            memory: &memory,
-            ledger,
-            probes: &self.probes,
-            timings: &timings,
-        };
-        let survey = Survey::read(&sources, self.now);
-        observation.garage.other_sites = survey.other_sites(&observation);
-
-        let mut actions = self.world.plan_on(&observation).actions;
-        let entropy = [u8::try_from(self.world.version % 256).unwrap(); 32];
-        let site = site::Input {
-            observation: &observation,
-            memory: &memory,
-            held: None,
-            settings: &self.world.settings,
-            entropy: &entropy,
-        };
-        let input = Input {
-            site: &site,
-            survey: &survey,
-            probes: &self.probes,
-            attempts: &self.attempts,
-            endpoints: &crate::site_objects::load::endpoints(&observation.kubernetes, &memory),
-            proof: &ProofDecision {
-                redundancy: None,
-                condition: None,
-                actions: Vec::new(),
-                made_up_after: 0,
-            },
-            local: self.local,
-            timings: &timings,
-        };
-        let decision = step(&input, &mut actions, &mut ServiceStep::default(), self.now);
-        self.changes_layout =
-            actions.iter().any(|it| matches!(it, Action::ApplyLayout { .. } | Action::CreateLayout { .. }));
-        self.told = observation.garage.other_sites;
-        self.world.edit(Kind::GarageCluster, NAME, |cluster| {
-            cluster["status"]["federation"] = json!(decision.record);
-        });
-        decision
+        scene.survey(ledger, &self.probes, self.attempts.clone());
+        let plans = self.world.decide_and_store(&scene).plans;
+        self.changes_layout = plans
+            .site
+            .actions
+            .iter()
+            .any(|it| matches!(it, Action::ApplyLayout { .. } | Action::CreateLayout { .. }));
+        self.told = scene.observation.garage.other_sites;
+        plans.federation.unwrap()
     }
 
     /// `west` votes for the request that this site makes.
     fn vote(&mut self) -> Decision {
+        self.step();
         self.others[0].votes = [self.step().record.own.turn.unwrap().id].into();
         self.step();
         self.step();
@@ -362,9 +334,9 @@ fn an_upgrade_assigns_no_role_that_the_earlier_release_ignored() {
 }
 
 #[rstest]
-#[case::pools_of_a_release_without_that_condition(World::new(&NODES), json!(null), 0)]
-#[case::pools_of_this_release(World::new(&NODES), json!(true), 1)]
-#[case::claims_of_garage_operator(World::on_claims(&NODES), json!(null), 1)]
+#[case::pools_of_a_release_without_that_condition(World::settled(false), json!(null), 0)]
+#[case::pools_of_this_release(World::settled(false), json!(true), 1)]
+#[case::claims_of_garage_operator(World::settled(true), json!(null), 1)]
 fn the_status_shows_whether_a_release_has_ignored_an_external_node_silently(
     #[case] world: World,
     #[case] runs_claims: Value,
@@ -384,7 +356,7 @@ fn the_status_shows_whether_a_release_has_ignored_an_external_node_silently(
 #[case::report_gone(|case: &mut Case| case.others.clear())]
 #[case::other_site_behind(|case: &mut Case| case.others[0].caught_up = false)]
 #[case::other_node_does_not_answer(|case: &mut Case| case.world.queues.retain(|node, _| *node != id(WEST)))]
-#[case::member_went_down(|case: &mut Case| case.local.is_caught_up = false)]
+#[case::member_went_down(|case: &mut Case| case.world.remove(Kind::Pod, "site-a-storage-2-0"))]
 #[case::status_lost(|case: &mut Case| case.edit(&json!({"status": {"federation": null}})))]
 fn a_cordoned_node_gets_the_turn_until_anything_changes(#[case] change: fn(&mut Case)) {
     let mut case = Case::new();
@@ -400,12 +372,16 @@ fn a_cordoned_node_gets_the_turn_until_anything_changes(#[case] change: fn(&mut 
 fn a_site_votes_only_after_its_budget_has_been_closed_for_a_while() {
     let mut case = Case::new();
     case.others[0].turn = Some(Turn::new("theirs", case.now));
-    case.local.has_open_budget = true;
+    case.edit(&json!({"spec": {"storage": {"podDisruptionBudget": {}}}}));
     for (seconds, has_open_budget, votes) in
         [(0, true, 0), (600, true, 0), (0, false, 0), (149, false, 0), (1, false, 1)]
     {
         case.wait(seconds);
-        case.local.has_open_budget = has_open_budget;
+        let spec = json!({"minAvailable": if has_open_budget { 2 } else { 3 }});
+        case.world.put(
+            Kind::PodDisruptionBudget,
+            json!({"metadata": {"name": NAME, "namespace": NAMESPACE}, "spec": spec}),
+        );
         assert_eq!(case.step().record.own.votes.len(), votes);
     }
 }
@@ -549,9 +525,15 @@ fn the_object_of_an_identity_that_is_being_replaced_raises_no_alarm_and_gets_the
 #[test]
 fn a_rollout_keeps_the_turn_until_its_member_is_back_or_a_broken_node_needs_it() {
     let mut case = Case::new();
-    case.local.would_restart = true;
+    case.step();
+    case.edit(&json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "debug"}}}));
+    case.step();
+    case.world.settle();
     case.vote();
-    case.local = Local { is_returning: true, ..Local::default() };
+    case.wait(150);
+    case.step();
+    case.world.remove(Kind::Pod, "site-a-storage-0-0");
+    case.step();
     case.others[0].turn = Some(Turn::new("theirs", case.now));
     case.wait(600);
     assert_eq!(case.step().record.own.turn.unwrap().phase, TurnPhase::Used);
@@ -595,9 +577,9 @@ fn the_disk_replacement_of_another_site_starts_a_proof_unless_there_is_a_recent_
     let mut case = Case::new();
     let (at, started) = (case.now.plus_seconds(seconds), case.now.plus_seconds(seconds - 30));
     let verification = json!({"phase": phase, "startedAt": started, "phaseStartedAt": at, "verifiedAt": at});
-    case.edit(&json!({"status": {"redundancy": {"verification": verification}}}));
     let due = |case: &mut Case| {
         case.step();
+        case.edit(&json!({"status": {"redundancy": {"verification": verification}}}));
         crate::operations::proof_input::for_proof(&case.world.kubernetes(), &site::Memory::default()).due
     };
     assert_eq!(due(&mut case), None);

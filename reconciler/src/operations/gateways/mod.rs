@@ -11,7 +11,7 @@ mod restarts;
 mod roles;
 mod roster;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use holdfast_crds::names::GATEWAYS_FINALIZER;
 use holdfast_crds::operations::gateways::{self, Gateways};
@@ -29,7 +29,7 @@ use crate::operations::federation::Dial;
 const NAMED: usize = 4;
 
 /// What [`step`] decided.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Decision {
     /// The next `status.gateways`; `None` once nothing is left of the gateways.
     pub(crate) record: Option<Gateways>,

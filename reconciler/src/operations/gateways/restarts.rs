@@ -40,7 +40,7 @@ fn has_no_spare(facts: &GatewayFacts<'_>) -> bool {
 
 /// Whether one gateway that is up may go down.
 pub(super) fn may_stop_one(facts: &GatewayFacts<'_>, own: &[OwnRole]) -> Result<(), String> {
-    let storage = facts.storage.map_err(|_| "the storage nodes are not observed")?;
+    let storage = facts.storage.map_err(|(_, why)| why.clone())?;
     facts.paused.clone().map_or(Ok(()), Err)?;
     Start::of(Kind::Gateways).may_begin(facts.open)?;
     if let Some(role) = own.iter().find(|it| it.down_since.is_some()) {

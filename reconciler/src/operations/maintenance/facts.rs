@@ -17,6 +17,7 @@ use super::{Check, Input, keep, member};
 use crate::act::Kind;
 use crate::backend::{self, LiveObjects, LiveState, SiteState};
 use crate::observe::Observation;
+use crate::observe::kubernetes::UNREAD_GARAGE_NODES;
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
 use crate::operations::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
 use crate::operations::{conflicts, disruption};
@@ -222,7 +223,7 @@ pub(super) fn allowed(input: &Input<'_>) -> Check {
     let stored = input.stored.to_string();
     let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
     let members = match &input.observation.kubernetes.garage_nodes {
-        None => Fact::Unknown("the GarageNodes could not be read".into()),
+        None => Fact::Unknown(UNREAD_GARAGE_NODES.into()),
         Some(nodes) => Fact::Known(nodes.values().filter_map(|node| validate::Member::of(node)).collect()),
     };
     let lookup = Lookup { members, ..Lookup::default() };

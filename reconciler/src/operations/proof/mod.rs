@@ -176,16 +176,20 @@ pub fn step(
     evaluation.finish(previous)
 }
 
-/// X5: discards all that was recorded about a layout which no longer exists. The versions of the new one start again at 1.
-pub(crate) fn forget_layout(redundancy: &mut Option<Redundancy>, now: Time) {
-    let Some(redundancy) = redundancy else { return };
-    redundancy.deferred_nodes.clear();
-    redundancy.verification = redundancy.verification.take().map(|old| Verification {
-        phase_started_at: Some(now),
-        verified_at: old.verified_at,
-        request_token: old.request_token,
-        ..Verification::default()
-    });
+impl ProofDecision {
+    /// X5: discards all that was recorded about a layout which no longer exists. The versions of the new one start again at 1.
+    pub(crate) fn without_layout(mut self, now: Time) -> Self {
+        if let Some(redundancy) = &mut self.redundancy {
+            redundancy.deferred_nodes.clear();
+            redundancy.verification = redundancy.verification.take().map(|old| Verification {
+                phase_started_at: Some(now),
+                verified_at: old.verified_at,
+                request_token: old.request_token,
+                ..Verification::default()
+            });
+        }
+        self
+    }
 }
 
 /// Rejects a layout version below the recorded one. Responses that disagree on the version pause an active proof. Without an

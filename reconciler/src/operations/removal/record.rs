@@ -14,9 +14,7 @@ use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
 use crate::backend;
 use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
-use crate::operations::conflicts;
 use crate::operations::maintenance::Input;
-use crate::operations::proof::Busy;
 
 /// What [`plan`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -34,9 +32,9 @@ impl Outcome {
         self.record.as_ref().filter(|record| record.accepts_requests)?.current.as_ref()
     }
 
-    /// The removal, if it keeps every other operation waiting.
-    pub(crate) fn busy(&self) -> Option<Busy> {
-        self.current().and_then(conflicts::of_removal)
+    /// The removal that has begun and has not ended.
+    pub(crate) fn under_way(&self) -> Option<&Removal> {
+        self.current().filter(|it| it.phase.is_under_way())
     }
 
     /// Whether a removal is requested or in progress.
@@ -66,8 +64,7 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
     }
     if kubernetes.garage_nodes.is_none() || kubernetes.unread.is_some() {
         let condition = cluster.removal_under_way().map(|removal| {
-            let message =
-                format!("keep the disk of {}: the objects of the site could not be read", removal.member);
+            let message = format!("keep the disk of {}: {}", removal.member, kubernetes.why_unread());
             Condition::no(Reason::NotObserved, message)
         });
         return Outcome { record: previous, condition, actions: Vec::new() };

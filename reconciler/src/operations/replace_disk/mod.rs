@@ -2,7 +2,7 @@
 //! `docs/src/rules/hold.md`.
 //!
 //! [`standing`] says what is to be worked on, [`begin`] plans a new replacement, and [`next`] decides each step; all three are pure.
-//! [`decide`] reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.
+//! `inquiry` reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.
 //!
 //! `kubectl holdfast` shares this module, to show the plan and to perform an [`Action`] that the operator is not permitted to. It is not
 //! meant for other programs.
@@ -14,6 +14,7 @@ pub mod case;
 pub mod check;
 mod decision;
 pub mod helper_pod;
+mod inquiry;
 pub mod next;
 pub mod requests;
 pub(crate) mod standing;
@@ -23,6 +24,22 @@ pub mod text;
 pub mod trial;
 mod turn;
 
+use holdfast_crds::reports::status::Time;
+
 pub use self::action::Action;
-pub(crate) use self::decision::has_work;
-pub use self::decision::{Decision, Work, decide};
+pub use self::decision::{Decision, Work};
+pub(crate) use self::decision::{has_work, plan};
+pub(crate) use self::inquiry::{Found, Inquiry, Pending};
+use crate::site_requests::{Api, Error, Site};
+
+/// Reads and decides for a site whose status is current. It fails only if the API server does not answer.
+pub async fn decide(api: &Api, site: &Site, now: Time) -> Result<Decision, Error> {
+    let mut found = Box::<Found>::default();
+    loop {
+        match plan(site, &found, now) {
+            Ok(decision) => return Ok(decision),
+            Err(Pending::Failed(error)) => return Err(error),
+            Err(Pending::Needs(inquiry)) => found.ask(inquiry, api, site, now, None).await,
+        }
+    }
+}

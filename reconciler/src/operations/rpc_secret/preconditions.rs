@@ -25,7 +25,7 @@ pub(super) const VALID_SECONDS: i64 = 60;
 type Unmet = (Reason, String);
 
 /// The GarageKeys that could not be found again without the old secret.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Keys(Vec<Name>);
 
 impl Keys {

@@ -49,18 +49,10 @@ impl Site {
     /// Stores the record, and performs at most this many actions before the operator is killed.
     fn reconcile(&mut self, actions: usize) -> Decision {
         self.entropy += 1;
-        let observation = self.world.observe();
-        let (memory, entropy) = (self.world.memory(&observation), [self.entropy; 32]);
-        let site = Input {
-            observation: &observation,
-            memory: &memory,
-            held: None,
-            settings: &self.world.settings,
-            entropy: &entropy,
-        };
-        let now = Time::new(now()).plus_seconds(self.seconds);
-        let decision = step(&Facts { site: &site, paused: None, keys: Some(&self.keys), now });
-        self.edit(&json!({"status": {"rpcSecretChange": decision.record}}));
+        let mut scene =
+            self.world.scene(self.world.observe(), now() + jiff::SignedDuration::from_secs(self.seconds));
+        (scene.keys, scene.entropy) = (self.keys.clone(), [self.entropy; 32]);
+        let decision = self.world.decide_and_store(&scene).plans.rpc_secret;
         decision.actions.iter().take(actions).for_each(|action| self.world.perform(action));
         self.world.settle();
         decision
@@ -160,7 +152,8 @@ fn a_change_ends_although_the_new_secret_was_restored_by_hand() {
 #[case(json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}}), "other sites share the secret")]
 #[case(json!({"spec": {"storage": {"resources": {"limits": {"memory": "3Gi"}}}}}), "does not run the current spec")]
 #[case(json!({"metadata": {"annotations": {"garage.rajsingh.info/rebuild": "t"}}}), "rolling rebuild")]
-#[case(json!({"status": {"memberRollout": {"settledGeneration": 1, "observedGeneration": 2, "since": "2026-01-01T00:00:00Z"}}}), "a rollout")]
+#[case(json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "debug"}},
+    "status": {"memberRollout": {"settledGeneration": 1, "observedGeneration": 2, "since": "2026-01-01T00:00:00Z"}}}), "a rollout")]
 fn it_does_not_begin_on_a_site_that_is_federated_or_changing(#[case] patch: Value, #[case] words: &str) {
     let mut site = Site::new(true);
     site.edit(&patch);

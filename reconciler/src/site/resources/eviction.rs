@@ -160,14 +160,9 @@ impl Guard {
         self.fewest.is_some() && spec.and_then(|spec| spec.min_available.as_ref()).is_some_and(is_low)
     }
 
-    /// Tells a site that needs every member how to drain a Node anyway.
-    pub(crate) fn note_blocked_drains(&self, message: &mut String) {
-        if self.fewest.is_some() {
-            message.push_str(
-                "; spec.storage.podDisruptionBudget therefore blocks every drain: delete the member's Pod when clients can \
-                 tolerate an interruption, or disable the budget",
-            );
-        }
+    /// Whether `podDisruptionBudget` is on.
+    pub(crate) const fn is_requested(&self) -> bool {
+        self.fewest.is_some()
     }
 
     /// The writes that are due. `is_busy`: a member is being held, replaced, removed or restarted.

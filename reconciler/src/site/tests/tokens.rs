@@ -1,17 +1,18 @@
 //! A changed admin or metrics token, from the source Secret to the last restart.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use base64::Engine as _;
-use holdfast_crds::operations::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::names::annotation::cluster::OUT_OF_SERVICE;
+use holdfast_crds::operations::rollout::MemberRollout;
 use holdfast_crds::reports::conditions::OldTokenReason as Reason;
-use holdfast_crds::reports::status::Time;
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::world::{NAME, World, now};
 use crate::act::Kind;
-use crate::operations::rollout::{self, Facts, First, NamedPod, Pools, RolloutDecision};
+use crate::observe::Observation;
+use crate::operations::rollout::RolloutDecision;
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 const SOURCE: &str = "site-a-admin";
@@ -19,22 +20,23 @@ const ADMIN: &str = "admin-token";
 const METRICS: &str = "metrics-token";
 const ORIGINAL: &str = "example-admin-token";
 
-/// A site and its rollout. Only `record` survives a reconcile, so each one is like the first after a restart.
+/// Only the objects survive a reconcile, so each one is like the first after a restart.
 struct Site {
     world: World,
-    record: Option<MemberRollout>,
-    generation: i64,
-    first: Option<First>,
 }
 
 impl Site {
     fn new(on_claims: bool) -> Self {
-        let world = if on_claims { World::on_claims(&NODES) } else { World::new(&NODES) };
-        let mut site = Self { world, record: None, generation: 1, first: None };
-        site.set(METRICS, "example-metrics-token");
-        site.edit(&json!({"admin": {"metricsTokenSecretRef": {"name": SOURCE, "key": METRICS}}}));
-        assert_eq!(site.restarts(), 0);
-        site
+        static SETTLED: [OnceLock<World>; 2] = [OnceLock::new(), OnceLock::new()];
+        let world = SETTLED[usize::from(on_claims)].get_or_init(|| {
+            let mut site =
+                Self { world: if on_claims { World::on_claims(&NODES) } else { World::new(&NODES) } };
+            site.set(METRICS, "example-metrics-token");
+            site.edit(&json!({"admin": {"metricsTokenSecretRef": {"name": SOURCE, "key": METRICS}}}));
+            assert_eq!(site.restarts(), 0);
+            site.world
+        });
+        Self { world: world.clone() }
     }
 
     fn set(&mut self, key: &str, token: &str) {
@@ -43,39 +45,33 @@ impl Site {
     }
 
     fn edit(&mut self, patch: &Value) {
-        self.world.edit(Kind::GarageCluster, NAME, |cluster| json_patch::merge(&mut cluster["spec"], patch));
-        self.generation += 1;
+        let generation = self.world.kubernetes().cluster.metadata.generation.unwrap() + 1;
+        self.patch(&json!({"metadata": {"generation": generation}, "spec": patch}));
     }
 
     /// An earlier release has seen the change, and has updated the workloads.
     fn changed_under_an_earlier_release(&mut self) {
         self.set(ADMIN, "second");
         self.world.settle();
-        self.record.as_mut().unwrap().settled_tokens = None;
+        self.patch(&json!({"status": {"memberRollout": {"settledTokens": null}}}));
     }
 
-    fn decide(&self, pools: &Pools) -> RolloutDecision {
-        let named = self.record.as_ref().and_then(|record| record.member.as_ref());
-        let is_leaving = named.is_some_and(|named| named.phase == RenewalPhase::Leaving);
-        let facts = Facts {
-            now: Time::new(now()),
-            generation: self.generation,
-            observed_generation: self.record.as_ref().map(|record| record.observed_generation),
-            pools,
-            allowed: Ok(()),
-            no_spare: None,
-            leaves: 0,
-            named: if is_leaving { NamedPod::Cached { is_there: None } } else { NamedPod::Gone },
-            first: self.first.clone(),
-            shared_with: &BTreeSet::new(),
-            copies: &BTreeMap::new(),
-        };
-        rollout::step(&facts, self.record.as_ref())
+    fn patch(&mut self, patch: &Value) {
+        self.world.edit(Kind::GarageCluster, NAME, |cluster| json_patch::merge(cluster, patch));
+    }
+
+    fn record(&self) -> MemberRollout {
+        self.world.kubernetes().cluster.status.as_ref().unwrap().member_rollout.clone().unwrap()
+    }
+
+    fn decide(&mut self, observation: Observation) -> RolloutDecision {
+        let mut scene = self.world.scene(observation, now()).catching_up_at_once();
+        scene.timings.leaves = 0;
+        self.world.decide_and_store(&scene).plans.rollout.unwrap()
     }
 
     fn reconcile(&mut self) -> RolloutDecision {
-        let step = self.decide(&self.world.plan().rolling.unwrap());
-        self.record = Some(step.record.clone());
+        let step = self.decide(self.world.observe());
         if let Some(pod) = &step.delete {
             self.world.remove(Kind::Pod, &pod.name);
         }
@@ -89,7 +85,7 @@ impl Site {
 
     /// Reconciles for longer than a rollout takes, and counts the restarts.
     fn restarts(&mut self) -> usize {
-        (0..12).filter(|_| self.reconcile().delete.is_some()).count()
+        (0..14).filter(|_| self.reconcile().delete.is_some()).count()
     }
 
     fn reported(&mut self) -> Option<(Reason, String)> {
@@ -110,7 +106,7 @@ fn a_changed_token_is_rolled_out_and_reported_until_the_last_member_has_it(
     };
     let mut site = Site::new(on_claims);
     assert_eq!(site.reported(), None);
-    let before = site.record.clone().unwrap();
+    let before = site.record();
     site.set(key, "second");
     for done in 0..3 {
         let (reason, message) = site.reported().expect("the old token is not reported");
@@ -120,7 +116,7 @@ fn a_changed_token_is_rolled_out_and_reported_until_the_last_member_has_it(
         site.restart_one();
     }
     assert_eq!((site.restarts(), site.reported()), (0, None));
-    let after = site.record.unwrap();
+    let after = site.record();
     assert_ne!(after.settled_tokens, before.settled_tokens);
     assert_eq!(MemberRollout { settled_tokens: before.settled_tokens.clone(), ..after }, before);
 }
@@ -134,7 +130,9 @@ fn a_token_that_was_changed_before_an_upgrade_or_a_migration_waits_for_the_comma
     site.edit(&json!({"updateStrategy": {"type": strategy}}));
     site.reconcile();
     site.changed_under_an_earlier_release();
-    site.record = site.record.filter(|_| !is_migrated);
+    if is_migrated {
+        site.patch(&json!({"status": {"memberRollout": null}}));
+    }
     assert_eq!(site.restarts(), 0);
     let (reason, message) = site.reported().expect("the old token is not reported");
     assert_eq!(reason, Reason::ManualActionNeeded, "{message}");
@@ -227,12 +225,15 @@ fn a_changed_token_waits_for_a_held_member() {
     let (mut site, held) = (Site::new(true), "site-a-storage-1");
     site.world.held = holdfast_crds::ids::MemberName::on_claims(held);
     site.world.edit(Kind::StatefulSet, held, |set| set["spec"]["replicas"] = json!(0));
-    site.first = Some(First { what: "it is held".to_owned(), is_under_way: true, waits_for: None });
+    site.patch(&json!({"metadata": {"annotations": {OUT_OF_SERVICE: held}}}));
     site.set(ADMIN, "second");
     assert_eq!(site.restarts(), 0);
     let (_, message) = site.reported().expect("the old token is not reported");
     assert!(message.contains("on site-a-storage-0, site-a-storage-2. "), "{message}");
-    (site.world.held, site.first) = (None, None);
+    site.world.held = None;
+    site.patch(
+        &json!({"metadata": {"annotations": {OUT_OF_SERVICE: null}}, "status": {"nodeLocalService": null}}),
+    );
     assert_eq!((site.restarts(), site.reported()), (2, None));
 }
 
@@ -254,7 +255,7 @@ fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
         .pods
         .push(serde_json::from_value::<k8s_openapi::api::core::v1::Pod>(gateway).unwrap().into());
     observation.kubernetes.secrets.remove(&copy);
-    let step = site.decide(&site.world.plan_on(&observation).rolling.unwrap());
+    let step = site.decide(observation);
     let condition = step.old_token.expect("the old token is not reported");
     assert_eq!((condition.reason, step.record.member), (Reason::ManualActionNeeded, None));
     assert!(condition.message.contains("No rollout restarts Pod gateway-0"), "{}", condition.message);
@@ -262,8 +263,7 @@ fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
 
 #[test]
 fn a_single_member_is_not_counted_in_the_plural() {
-    let site = Site::new(true);
-    let mut pools = site.world.plan().rolling.unwrap();
-    pools.members.as_mut().unwrap().truncate(1);
-    assert_eq!(site.decide(&pools).condition.message, "the member runs the current configuration");
+    let mut site = Site { world: World::new(&["kn-1"]) };
+    site.world.settle();
+    assert_eq!(site.reconcile().condition.message, "the member runs the current configuration");
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
 use holdfast_crds::ids::{KubernetesNodeName, NodeId};
@@ -16,6 +15,7 @@ use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 
 use crate::backend::{objects, restart};
+use crate::controller_runtime::api_read;
 use crate::garage::Http;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
@@ -26,9 +26,6 @@ use crate::site::pods::{METRICS_TOKEN, token_key};
 use crate::site::updates::running_config::{self, Source};
 use crate::site::{Incarnation, Memory, Settings};
 use crate::site_plan::secrets_to_read;
-
-/// How long one read of a Secret may take.
-const SECRET_DEADLINE: Duration = Duration::from_secs(5);
 
 /// What the caches hold of a site.
 pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
@@ -221,13 +218,7 @@ where
 
 /// Waits for a read of one object, and says why it failed.
 async fn answer<T>(kind: &str, name: &str, read: impl Future<Output = kube::Result<T>>) -> Result<T, String> {
-    let why = match tokio::time::timeout(SECRET_DEADLINE, read).await {
-        Ok(Ok(found)) => return Ok(found),
-        Ok(Err(kube::Error::Api(status))) => status.message.clone(),
-        Ok(Err(_)) => "the connection to the API server failed".to_owned(),
-        Err(_) => "the API server did not answer in time".to_owned(),
-    };
-    Err(format!("{kind} {name} could not be read: {why}"))
+    api_read::within(read).await.map_err(|cause| format!("{kind} {name} could not be read: {cause}"))
 }
 
 /// Asks the Events of each workload that lacks a Pod why: nothing else says it. In steady state there is none to ask about.
@@ -241,15 +232,13 @@ async fn refused_pods(
     for (kind, name, key) in objects::workloads_without_pods(view) {
         let of = format!("regarding.kind={kind},regarding.name={name},reason=FailedCreate");
         let of = ListParams::default().fields(&of);
-        let asked = api.list(&of);
-        match tokio::time::timeout(SECRET_DEADLINE, asked).await {
-            Ok(Ok(events)) => {
+        match api_read::within(api.list(&of)).await {
+            Ok(events) => {
                 let last = events.items.iter().max_by_key(|event| last_seen(event));
                 refused.extend(last.and_then(|event| Some((key, refusal(event.note.as_deref()?)))));
             }
             // Events only add an explanation. A member without a Pod is reported anyway.
-            Ok(Err(error)) => tracing::debug!(%error, kind, "Events of a workload"),
-            Err(_) => tracing::debug!(kind, "Events of a workload: no answer in time"),
+            Err(error) => tracing::debug!(%error, kind, "Events of a workload"),
         }
     }
     refused
@@ -357,10 +346,14 @@ async fn who_is(
 ) -> Option<(Incarnation, NodeId)> {
     let token = admin_token(view, pod)?;
     let asked = crate::garage::Client::new(http, admin_address(pod)?, token);
-    let id = asked.own_info().await.ok()?.node_id;
+    let name = pod.metadata.name.as_deref()?;
+    let info = asked.own_info().await;
+    let id = info.inspect_err(|cause| tracing::debug!(pod = name, %cause, "identity not read")).ok()?.node_id;
     let api: Api<Pod> = Api::namespaced(client.clone(), pod.metadata.namespace.as_deref()?);
-    let now =
-        tokio::time::timeout(SECRET_DEADLINE, api.get(pod.metadata.name.as_deref()?)).await.ok()?.ok()?;
+    let now = api_read::within(api.get(name))
+        .await
+        .inspect_err(|cause| tracing::warn!(pod = name, %cause, "a new Pod could not be read again"))
+        .ok()?;
     (identity::incarnation(&now).as_ref() == Some(&run)).then_some((run, id))
 }
 

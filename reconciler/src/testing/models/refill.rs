@@ -16,11 +16,12 @@ use super::{Bounds, Stored, catches, check, is_sample};
 use crate::act::{Action as Do, Kind, PatchBuilder, Target, is_exactly_staged, roles_hold, same_change};
 use crate::backend::claims;
 use crate::observe::{
-    Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState,
-    NotObserved, Partition, PeerView, Role, Silence, StagedChange, Tracker, ZoneRedundancy,
+    GarageView, Health, Layout, LayoutParameters, NotObserved, Partition, PeerView, Role, Silence,
+    StagedChange, Tracker, ZoneRedundancy,
 };
 use crate::operations::maintenance::refill::{Facts, NewProcess, Pins, Write, step};
 use crate::site::members::record::Record;
+use crate::testing::sim::answers;
 
 /// Seconds of a tick: a skip may be asked for again.
 const TICK: i64 = 10;
@@ -191,43 +192,24 @@ impl World {
     }
 
     fn health(&self) -> Health {
-        let count = |n: usize| u32::try_from(n).unwrap();
         let known = |x: usize| self.roles[x] || (self.acked.is_some() && x == OLD);
         let storage = (0..4).filter(|x| known(*x)).count();
         let up = (0..4).filter(|x| known(*x) && self.up[*x]).count();
         let quorum = (0..4).filter(|x| self.roles[*x] && self.up[*x]).count() >= 2;
+        let connected = self.up.iter().filter(|up| **up).count();
         Health {
-            status: if up == storage { "healthy" } else { "degraded" }.to_owned(),
-            known_nodes: 4,
-            connected_nodes: count(self.up.iter().filter(|up| **up).count()),
-            storage_nodes: count(storage),
-            storage_nodes_up: count(up),
-            partitions: 256,
             partitions_quorum: if quorum { 256 } else { 0 },
-            partitions_all_ok: if up == storage { 256 } else { 0 },
+            ..answers::health([connected, 4], [up, storage])
         }
     }
 
     fn view(&self) -> GarageView {
         let mut view = GarageView::not_observed(NotObserved { what: "nobody".to_owned() });
         let Some(answering) = [A, B].into_iter().find(|x| self.up[*x]) else { return view };
-        let disk = Some(Partition { available: 1 << 31, total: 1 << 31 });
-        let node = |x: usize| NodeState {
-            is_up: self.up[x],
-            draining: false,
-            addr: None,
-            hostname: None,
-            version: Some("cargo:2.5.0".to_owned()),
-            last_seen_secs_ago: None,
-            data_partition: disk,
-            metadata_partition: disk,
-        };
+        let node =
+            |x: usize| (id(x), answers::node(self.up[x], Partition { available: 1 << 31, total: 1 << 31 }));
         let version = LayoutVersion(self.version);
         let older = LayoutVersion(self.version - 1);
-        let mut versions = vec![HistoryVersion { version, status: HistoryStatus::Current }];
-        if self.acked.is_some() {
-            versions.push(HistoryVersion { version: older, status: HistoryStatus::Draining });
-        }
         let trackers = self.acked.map(|acked| {
             let of = |x: usize| {
                 let version = if acked[x] { version } else { older };
@@ -235,14 +217,13 @@ impl World {
             };
             (0..4).map(of).collect::<BTreeMap<_, _>>()
         });
-        view.core = Ok(Core {
-            answering: Some(id(answering)),
-            health: self.health(),
-            status_layout_version: version,
-            nodes: (0..4).map(|x| (id(x), node(x))).collect(),
-            layout: self.layout(),
-            history: History { current: version, min_ack: version, versions, trackers },
-        });
+        view.core = Ok(answers::core(
+            id(answering),
+            self.health(),
+            (0..4).map(node).collect(),
+            self.layout(),
+            trackers,
+        ));
         let up: BTreeSet<NodeId> = (0..4).filter(|x| self.up[*x]).map(id).collect();
         let own = |x: usize| {
             let peer = PeerView { health: self.health(), up: up.clone(), heard: BTreeMap::new() };

@@ -28,6 +28,15 @@ impl World {
         Self::with(cluster_on_claims(), nodes)
     }
 
+    /// A site of three members that needs nothing more.
+    #[cfg(test)]
+    pub(crate) fn settled(on_claims: bool) -> Self {
+        let mut world =
+            Self::with(if on_claims { cluster_on_claims() } else { cluster() }, &["kn-1", "kn-2", "kn-3"]);
+        world.settle();
+        world
+    }
+
     /// Deletes an object, as a user would.
     pub fn remove(&mut self, kind: Kind, name: &str) {
         self.objects.retain(|target, _| target.kind != kind || target.name != name);

@@ -5,12 +5,15 @@
 //! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The
 //! behaviour of real Garage is in `docs/src/rules/garage.md`.
 
+pub(crate) mod answers;
 pub mod claims;
 pub mod garage;
 pub mod invariants;
 pub mod mutation;
 pub mod observe;
 pub mod pools;
+#[cfg(test)]
+pub(crate) mod reconcile;
 pub mod rng;
 pub mod schedule;
 pub mod timed;

@@ -1,17 +1,17 @@
 //! What one reconciliation would observe of the model: the Garage half of an [`Observation`](crate::observe).
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::ids::LayoutVersion;
 
+use super::answers::{self, worker};
 use super::garage::{Alive, FIRST_REPAIR, FaultKind, Garage, GarageVersion, ITEMS, Node};
 use super::rng::Rng;
 use crate::observe::{
-    BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
-    Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, TableSizes,
-    Tracker, Worker, WorkerState, ZoneRedundancy, evaluate,
+    BlockError, BlockErrors, Core, Database, GarageView, Health, Layout, LayoutParameters, NodeState,
+    NotObserved, Partition, PeerView, Role, Silence, TableSizes, Tracker, Worker, WorkerState,
+    ZoneRedundancy, evaluate,
 };
 
 const TERABYTE: u64 = 1 << 40;
@@ -254,37 +254,16 @@ fn core(g: &Garage, at: usize) -> Core {
         };
         (n.id, state)
     });
-    let mut versions = vec![HistoryVersion { version, status: HistoryStatus::Current }];
-    if draining {
-        let older = LayoutVersion(g.layout.version - 1);
-        versions.push(HistoryVersion { version: older, status: HistoryStatus::Draining });
-    }
     let lag = |n: &Node| {
         let older = LayoutVersion(g.layout.version - 1);
         (n.id, Tracker { ack: version, sync: older, sync_ack: older })
     };
-    Core {
-        answering: Some(g.nodes[at].id),
-        health: health(g, at),
-        status_layout_version: version,
-        nodes: nodes.collect(),
-        layout: Layout {
-            version,
-            roles: g.nodes.iter().filter(|n| n.storage).map(|n| (n.id, role(n))).collect(),
-            parameters: LayoutParameters { zone_redundancy: ZoneRedundancy::Maximum },
-            staged: Vec::new(),
-            staged_parameters: g
-                .layout
-                .staged
-                .then_some(LayoutParameters { zone_redundancy: ZoneRedundancy::AtLeast(2) }),
-        },
-        history: History {
-            current: version,
-            min_ack: version,
-            versions,
-            trackers: draining.then(|| g.nodes.iter().filter(|n| n.storage).map(lag).collect()),
-        },
-    }
+    let roles = g.nodes.iter().filter(|n| n.storage).map(|n| (n.id, role(n))).collect();
+    let staged_parameters =
+        g.layout.staged.then_some(LayoutParameters { zone_redundancy: ZoneRedundancy::AtLeast(2) });
+    let layout = Layout { staged_parameters, ..answers::layout(g.layout.version, roles) };
+    let trackers = draining.then(|| g.nodes.iter().filter(|n| n.storage).map(lag).collect());
+    answers::core(g.nodes[at].id, health(g, at), nodes.collect(), layout, trackers)
 }
 
 fn up_set(g: &Garage, at: usize) -> BTreeSet<holdfast_crds::ids::NodeId> {
@@ -292,40 +271,14 @@ fn up_set(g: &Garage, at: usize) -> BTreeSet<holdfast_crds::ids::NodeId> {
 }
 
 fn health(g: &Garage, at: usize) -> Health {
-    let count = |n: usize| u32::try_from(n).unwrap_or(0);
     let storage: Vec<usize> = (0..g.nodes.len()).filter(|i| g.nodes[*i].storage).collect();
     let up = storage.iter().filter(|i| g.sees_up(at, **i)).count();
-    let whole = up == storage.len();
-    Health {
-        status: if whole { "healthy" } else { "degraded" }.to_owned(),
-        known_nodes: count(g.nodes.len()),
-        connected_nodes: count((0..g.nodes.len()).filter(|i| g.sees_up(at, *i)).count()),
-        storage_nodes: count(storage.len()),
-        storage_nodes_up: count(up),
-        partitions: 256,
-        partitions_quorum: if up * 2 > storage.len() { 256 } else { 0 },
-        partitions_all_ok: if whole { 256 } else { 0 },
-    }
-}
-
-fn worker(id: u64, name: &'static str, state: WorkerState, errors: u64, queue: Option<u64>) -> Worker {
-    Worker {
-        id,
-        name: Cow::Borrowed(name),
-        state,
-        errors,
-        consecutive_errors: 0,
-        last_error_secs_ago: None,
-        last_error: None,
-        progress: None,
-        queue_length: queue,
-        persistent_errors: None,
-        freeform: Vec::new(),
-    }
+    let connected = (0..g.nodes.len()).filter(|i| g.sees_up(at, *i)).count();
+    answers::health([connected, g.nodes.len()], [up, storage.len()])
 }
 
 /// The workers of each repaired table that the proof reads, by their names in Garage.
-const TABLE_WORKERS: [[&str; 3]; 5] = [
+pub(super) const TABLE_WORKERS: [[&str; 3]; 5] = [
     ["bucket_v2 Merkle", "bucket_v2 sync", "bucket_v2 queue"],
     ["object Merkle", "object sync", "object queue"],
     ["version Merkle", "version sync", "version queue"],

@@ -4,19 +4,19 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
-use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::ids::NodeId;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::answers;
 use crate::act::{self, Action, Kind, Object, Target};
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::{
-    Core, GarageView, Health, History, HistoryStatus, HistoryVersion, KubernetesView, Layout,
-    LayoutParameters, NodeState, NotObserved, Observation, Partition, PeerView, Requests, Role, StagedChange,
-    Worker, WorkerState, ZoneRedundancy,
+    GarageView, KubernetesView, Layout, NodeState, NotObserved, Observation, Partition, PeerView, Requests,
+    Role, StagedChange, Worker, WorkerState,
 };
 use crate::site::members::identity;
 use crate::site::runtime::speed;
@@ -77,7 +77,7 @@ fn identity(index: usize) -> NodeId {
     }
 }
 
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct World {
     /// The cluster's name.
     pub name: String,
@@ -104,7 +104,7 @@ pub struct World {
 }
 
 /// Objects as they were read last, by resource version: a sweep reads the same ones over and over.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Typed(Mutex<BTreeMap<Target, Versioned>>);
 
 /// A resource version, and the object that it stands for.
@@ -152,13 +152,7 @@ impl World {
             name: cluster["metadata"]["name"].as_str().unwrap().to_owned(),
             objects: BTreeMap::new(),
             disks: BTreeMap::new(),
-            layout: Layout {
-                version: LayoutVersion(0),
-                roles: BTreeMap::new(),
-                parameters: LayoutParameters { zone_redundancy: ZoneRedundancy::Maximum },
-                staged: Vec::new(),
-                staged_parameters: None,
-            },
+            layout: answers::layout(0, BTreeMap::new()),
             connected: BTreeSet::new(),
             version: 1,
             settings: Settings::default(),
@@ -255,19 +249,10 @@ impl World {
     }
 
     /// The resync worker of a node, as it was at its last step.
-    fn resync(queue: u64) -> Worker {
+    pub(super) fn resync(queue: u64) -> Worker {
         Worker {
-            id: 2,
-            name: "Block resync worker #1".into(),
-            state: WorkerState::Idle,
-            errors: 0,
-            consecutive_errors: 0,
-            last_error_secs_ago: None,
-            last_error: None,
-            progress: None,
-            queue_length: Some(queue),
             persistent_errors: Some(0),
-            freeform: Vec::new(),
+            ..answers::worker(2, "Block resync worker #1", WorkerState::Idle, 0, Some(queue))
         }
     }
 
@@ -301,14 +286,9 @@ impl World {
             Some((_, hub)) => {
                 let mut nodes = BTreeMap::new();
                 let state = |is_up| NodeState {
-                    is_up,
-                    draining: false,
-                    addr: None,
                     hostname: Some("host".to_owned()),
-                    version: Some("cargo:2.5.0".to_owned()),
                     last_seen_secs_ago: Some(1),
-                    data_partition: Some(Partition { available: 900, total: 1000 }),
-                    metadata_partition: Some(Partition { available: 900, total: 1000 }),
+                    ..answers::node(is_up, Partition { available: 900, total: 1000 })
                 };
                 for id in self.layout.roles.keys() {
                     nodes.insert(*id, state(false));
@@ -319,51 +299,20 @@ impl World {
                     }
                 }
                 let up = self.layout.roles.keys().filter(|id| nodes[*id].is_up).count();
-                let total = self.layout.roles.len();
-                Ok(Core {
-                    answering: Some(*hub),
-                    health: Health {
-                        status: if total > 0 && up == total { "healthy" } else { "unavailable" }.to_owned(),
-                        known_nodes: u32::try_from(nodes.len()).unwrap(),
-                        connected_nodes: u32::try_from(nodes.values().filter(|n| n.is_up).count()).unwrap(),
-                        storage_nodes: u32::try_from(total).unwrap(),
-                        storage_nodes_up: u32::try_from(up).unwrap(),
-                        partitions: 256,
-                        partitions_quorum: if total > 0 && up * 2 > total { 256 } else { 0 },
-                        partitions_all_ok: if total > 0 && up == total { 256 } else { 0 },
-                    },
-                    status_layout_version: self.layout.version,
-                    nodes,
-                    layout: self.layout.clone(),
-                    history: History {
-                        current: self.layout.version,
-                        min_ack: self.layout.version,
-                        versions: vec![HistoryVersion {
-                            version: self.layout.version,
-                            status: HistoryStatus::Current,
-                        }],
-                        trackers: None,
-                    },
-                })
+                let connected = nodes.values().filter(|node| node.is_up).count();
+                let mut health = answers::health([connected, nodes.len()], [up, self.layout.roles.len()]);
+                if health.partitions_all_ok == 0 {
+                    "unavailable".clone_into(&mut health.status);
+                }
+                Ok(answers::core(*hub, health, nodes, self.layout.clone(), None))
             }
         };
         GarageView {
             core,
             workers: self.queues.iter().map(|(id, queue)| (*id, Ok(vec![Self::resync(*queue)]))).collect(),
-            block_errors: BTreeMap::new(),
-            peer_views: None,
-            sync_rpc_errors: BTreeMap::new(),
-            sync_rpc_peers: BTreeMap::new(),
-            missed_writes: BTreeMap::new(),
-            rpc_timeouts: BTreeMap::new(),
             requests: self.requests.clone(),
-            fetched_blocks: BTreeMap::new(),
-            corrupt_blocks: BTreeMap::new(),
-            worker_variables: BTreeMap::new(),
-            databases: BTreeMap::new(),
-            oldest_bucket: None,
-            other_sites: crate::observe::OtherSites::NONE,
             calls: 5,
+            ..GarageView::not_observed(NotObserved { what: String::new() })
         }
     }
 
@@ -372,8 +321,8 @@ impl World {
         let mut memory = Memory::default();
         for (pod, run) in identity::unread(&observation.kubernetes, &memory.clone()) {
             let node = pod.spec.as_ref().unwrap().node_name.clone().unwrap();
-            memory.identities.insert(run.clone(), self.disks[&node].id);
-            let id = self.disks[&node].id;
+            let Some(Disk { id, .. }) = self.disks.get(&node).cloned() else { continue };
+            memory.identities.insert(run.clone(), id);
             let set = self.variables.iter().filter(|((node, _), _)| *node == id);
             memory
                 .variables
@@ -386,7 +335,7 @@ impl World {
         memory
     }
 
-    /// One reconcile, with everything forgotten before it.
+    /// The plan for the members alone, with everything forgotten before it. `decide` runs all planners.
     pub fn plan(&self) -> SitePlan {
         self.plan_on(&self.observe())
     }
@@ -606,7 +555,24 @@ impl World {
     }
 
     /// Reconciles until no action is left. Returns the number of reconciles.
+    ///
+    /// Creating the site is most of the work of many tests, so new worlds that are equal in every field share one result.
     pub fn settle(&mut self) -> u32 {
+        type Settled = Arc<OnceLock<(World, u32)>>;
+        static CREATED: Mutex<BTreeMap<String, Settled>> = Mutex::new(BTreeMap::new());
+        if self.writes > 0 || !cfg!(test) {
+            return self.reconcile_until_idle();
+        }
+        let shared = CREATED.lock().unwrap().entry(format!("{self:?}")).or_default().clone();
+        let (settled, reconciles) = shared.get_or_init(|| {
+            let reconciles = self.reconcile_until_idle();
+            (self.clone(), reconciles)
+        });
+        self.clone_from(settled);
+        *reconciles
+    }
+
+    fn reconcile_until_idle(&mut self) -> u32 {
         for pass in 1..200 {
             let planned = self.plan();
             for action in &planned.actions {

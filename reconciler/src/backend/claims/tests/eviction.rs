@@ -1,28 +1,10 @@
 //! Which Pods the budgets let Kubernetes evict.
 
-use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::ResourceExt as _;
-use kube::core::{Selector, SelectorExt as _};
 use serde_json::json;
 
 use super::*;
 use crate::site::resources::eviction::State;
-
-/// The number of Pods that could be evicted next, as the eviction API decides it.
-fn evictable(world: &World) -> usize {
-    let pods = world.map::<Pod>(Kind::Pod);
-    let budgets = world.map::<PodDisruptionBudget>(Kind::PodDisruptionBudget);
-    let allows = |budget: &PodDisruptionBudget, pod: &Pod| {
-        let spec = budget.spec.as_ref().unwrap();
-        let selector = Selector::try_from(spec.selector.clone().unwrap()).unwrap();
-        let Some(IntOrString::Int(fewest)) = spec.min_available else { panic!("{spec:?}") };
-        let healthy = pods.values().filter(|pod| selector.matches(pod.labels())).count();
-        !selector.matches(pod.labels()) || healthy > usize::try_from(fewest).unwrap()
-    };
-    pods.values().filter(|pod| budgets.values().all(|budget| allows(budget, pod))).count()
-}
+use crate::testing::sim::reconcile::evictable;
 
 fn reconcile(world: &mut World, state: State, is_busy: bool) {
     let due = |world: &World| world.plan().eviction.unwrap().plan(&world.kubernetes(), state, is_busy);
@@ -87,10 +69,9 @@ fn an_operation_blocks_evictions_with_or_without_a_budget() {
 fn a_site_that_needs_every_member_blocks_drains_only_if_it_has_a_budget() {
     for (budget, expected) in [(json!({ "maxUnavailable": 1 }), 0), (Value::Null, 3)] {
         let mut world = with_budget(budget);
-        let state = State::of(&world.observe(), false);
-        reconcile(&mut world, state, false);
-        let mut message = String::new();
-        world.plan().eviction.unwrap().note_blocked_drains(&mut message);
+        edit(&mut world, |spec| spec["replication"]["factor"] = json!(2));
+        let scene = world.scene(world.observe(), crate::testing::sim::pools::now());
+        let message = world.reconcile(&scene).plans.verdicts.machine.unwrap().message;
         assert_eq!((evictable(&world), message.contains("blocks every drain")), (expected, expected == 0));
     }
 }

@@ -1,7 +1,7 @@
 //! Changes that admission refuses, applied while the webhook was down.
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::reports::conditions::{Condition, DisruptionReason};
+use holdfast_crds::reports::conditions::DisruptionReason;
 use rstest::rstest;
 use serde_json::json;
 
@@ -104,8 +104,13 @@ fn a_claim_that_is_deleted_under_a_running_member_stops_rollouts_and_disruptions
         claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
     assert!(world.plan().rolling.unwrap().refused.unwrap().contains("of volume kn-2 to Retain"));
-    let allowed = Condition::yes(DisruptionReason::AllCaughtUp, String::new());
-    assert!(!crate::operations::disruption::with_obstacle(allowed, world.plan().obstacle.as_ref()).is_true());
+    let decision =
+        world.decide(&world.scene(world.observe(), crate::testing::sim::pools::now()).with_idle_nodes());
+    let allowed = decision.plans.verdicts.machine.unwrap();
+    assert!(
+        allowed.reason == DisruptionReason::PreconditionsNotMet && allowed.message.contains("to Retain"),
+        "{allowed:?}"
+    );
 }
 
 #[test]

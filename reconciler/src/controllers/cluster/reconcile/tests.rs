@@ -46,6 +46,8 @@ struct Api {
     /// What was applied to the GarageCluster, and whether that is permitted.
     applied: Vec<Value>,
     permits_no_apply: bool,
+    /// It refuses every path that contains this.
+    forbids: Option<&'static str>,
 }
 
 type Server = Arc<Mutex<Api>>;
@@ -95,6 +97,9 @@ fn refused(code: u16, why: &str) -> Response {
 async fn serve(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
     let path = uri.path();
     with(&server, |api| {
+        if api.forbids.is_some_and(|part| path.contains(part)) {
+            return refused(403, "no role allows it");
+        }
         if path.contains("/garageclusters/") {
             if method == Method::PATCH && !path.ends_with("/status") {
                 return api.apply(&uri, &serde_json::from_slice(&body).unwrap());
@@ -290,7 +295,7 @@ async fn a_proof_whose_status_an_older_crd_prunes_is_never_launched_and_this_is_
             }
             // Ten minutes later it is tried again.
             let memory = shared.memory(&ObjectRef::new("site-a").within("objects"));
-            if let Some((_, until)) = &mut memory.lock().await.pruned {
+            if let Some((_, until)) = &mut memory.lock().await.guards.pruned {
                 *until = 0;
             }
         }
@@ -517,19 +522,24 @@ async fn another_writer_is_still_noticed() {
     assert_eq!(condition(&server, "AnotherController")["status"], "True");
 }
 
-/// Each would be written as launched and then not go out: after three a node that was never repaired is given up.
-#[test]
-fn the_proof_is_told_while_nothing_may_be_launched() {
-    let now = jiff::Timestamp::now();
-    let later = now.as_second() + 60;
-    let what = |memory: &super::Memory| memory.barred(now).map(|busy| busy.what).unwrap_or_default();
-    let contested = super::Memory { contested_until: later, ..super::Memory::default() };
-    let pruned = super::Memory { pruned: Some((Vec::new(), later)), ..super::Memory::default() };
-    assert!(what(&contested).contains("another controller"), "{}", what(&contested));
-    assert!(what(&pruned).contains("prunes status fields"), "{}", what(&pruned));
-    for memory in [contested, pruned, super::Memory::default()] {
-        assert_eq!(memory.barred(now).is_some(), memory.may_not_act(now));
-    }
+#[tokio::test]
+async fn a_read_that_is_refused_keeps_its_cause_up_to_the_message() {
+    let (server, shared, _garages) = site(&json!({HOLD: "fast/kn-1"})).await;
+    with(&server, |api| (api.object["status"], api.forbids) = (all_true(), Some("/nodes/")));
+    pass(&shared, &server).await.unwrap();
+    let hold = condition(&server, "NodeLocalOutOfService");
+    assert!(
+        hold["status"] != "True" && hold["message"].as_str().unwrap().contains("no role allows it"),
+        "{hold}"
+    );
+
+    with(&server, |api| api.forbids = Some("/garageclusters/"));
+    let error = pass(&shared, &server).await.unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "the GarageCluster could not be read from the API server: no role allows it"
+    );
+    assert_eq!(error.word(), "not read");
 }
 
 #[tokio::test]

@@ -12,8 +12,8 @@ use serde_json::json;
 
 use crate::act::{Action, Kind, Target};
 use crate::observe::{
-    Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters,
-    NodeState, NotObserved, Partition, PeerView, Role, TableSizes, Worker, WorkerState, ZoneRedundancy,
+    Core, Database, GarageView, Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role,
+    TableSizes, Worker, WorkerState, ZoneRedundancy,
 };
 use crate::operations::factor::facts::{Facts, Member, Proof};
 use crate::operations::factor::{Decision, step};
@@ -22,6 +22,7 @@ use crate::operations::rollout::{Copied, Pending, Space};
 use crate::site::Incarnation;
 use crate::site::members::member::Process;
 use crate::testing::fixtures::node;
+use crate::testing::sim::answers;
 
 const TABLES: [&str; 7] =
     ["bucket_v2", "key", "object", "version", "block_ref", "multipart_upload", "k2v_item"];
@@ -83,17 +84,8 @@ fn workers() -> Vec<Worker> {
         .iter()
         .flat_map(|table| ["sync", "Merkle", "queue", "GC"].map(|kind| format!("{table} {kind}")));
     let worker = |(name, id): (String, u64)| Worker {
-        id,
         name: name.into(),
-        state: WorkerState::Idle,
-        errors: 0,
-        consecutive_errors: 0,
-        last_error_secs_ago: None,
-        last_error: None,
-        progress: None,
-        queue_length: Some(0),
-        persistent_errors: None,
-        freeform: Vec::new(),
+        ..answers::worker(id, "", WorkerState::Idle, 0, Some(0))
     };
     names.zip(1..).map(worker).collect()
 }
@@ -107,46 +99,15 @@ impl World {
             "spec": {"replication": {"factor": to}, "storage": {"replicas": 0}},
             "status": {"runningConfig": {"databaseEngine": "lmdb", "replicationFactor": from, "consistencyModes": ["consistent"]}},
         });
-        let health = Health {
-            status: "healthy".to_owned(),
-            known_nodes: 0,
-            connected_nodes: 0,
-            storage_nodes: 0,
-            storage_nodes_up: 0,
-            partitions: 256,
-            partitions_quorum: 256,
-            partitions_all_ok: 256,
-        };
-        let disk = Some(Partition { available: 90 << 30, total: 100 << 30 });
-        let state = NodeState {
-            is_up: true,
-            draining: false,
-            addr: None,
-            hostname: None,
-            version: None,
-            last_seen_secs_ago: Some(1),
-            data_partition: disk,
-            metadata_partition: disk,
-        };
+        let health = answers::health([all, all], [old, old]);
+        let disk = Partition { available: 90 << 30, total: 100 << 30 };
+        let state = NodeState { version: None, last_seen_secs_ago: Some(1), ..answers::node(true, disk) };
         let ids = || (0..all).map(id);
         let view =
             PeerView { health: health.clone(), up: ids().collect::<BTreeSet<_>>(), heard: BTreeMap::new() };
-        let zero = LayoutVersion(0);
         let parameters = LayoutParameters { zone_redundancy: ZoneRedundancy::AtLeast(1) };
-        let core = Core {
-            answering: Some(id(0)),
-            health,
-            status_layout_version: zero,
-            nodes: ids().map(|id| (id, state.clone())).collect(),
-            layout: Layout {
-                version: zero,
-                roles: BTreeMap::new(),
-                parameters,
-                staged: Vec::new(),
-                staged_parameters: None,
-            },
-            history: History { current: zero, min_ack: zero, versions: Vec::new(), trackers: None },
-        };
+        let layout = Layout { parameters, ..answers::layout(0, BTreeMap::new()) };
+        let core = answers::core(id(0), health, ids().map(|id| (id, state.clone())).collect(), layout, None);
         let database = |n| {
             let rows = if n < old { 1000 } else { 0 };
             Database {
@@ -187,8 +148,7 @@ impl World {
         let (core, version) = (self.core(), LayoutVersion(version));
         (core.status_layout_version, core.layout.version) = (version, version);
         core.layout.roles = (0..roles).map(|n| (id(n), role("of the layout"))).collect();
-        let versions = vec![HistoryVersion { version, status: HistoryStatus::Current }];
-        core.history = History { current: version, min_ack: version, versions, trackers: None };
+        core.history = answers::history(version, None);
     }
 
     pub(super) fn worker(&mut self, n: usize, name: &str) -> &mut Worker {
@@ -233,6 +193,7 @@ impl World {
             proof: self.proof.clone(),
             copies: &self.copies,
             is_in_ledger: self.is_in_ledger,
+            ledger_error: self.is_in_ledger.is_none().then_some(crate::garage::Error::Timeout),
             timings: &Timings::default(),
             now: self.now,
         });

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-mod site;
+pub(crate) mod site;
 
 use holdfast_crds::operations::gateways::State;
 use holdfast_crds::reports::conditions::{DisruptionReason, GatewayReason as Reason};
@@ -30,6 +30,8 @@ fn a_gateway_has_the_names_of_garage_operator_and_a_calm_site_gets_no_write() {
     let writes = site.world.writes;
     // A new leader remembers nothing.
     site.runs.clear();
+    let scene = site.scene().catching_up_at_once();
+    assert_eq!(site.reconcile(&scene).plans.site.actions, []);
     assert_eq!((site.run(60), site.world.writes), (Reason::Serving, writes));
 }
 
@@ -75,7 +77,8 @@ fn even_the_last_gateway_leaves_the_service_when_it_is_behind_and_is_restarted_o
 #[test]
 fn without_an_observation_nothing_changes() {
     let mut site = Site::serving(2);
-    let writes = site.world.writes;
+    // One status write says so.
+    let writes = site.world.writes + 1;
     site.is_observed = false;
     assert_eq!((site.run(700), site.world.writes), (Reason::StorageNotObserved, writes));
 }
@@ -101,7 +104,9 @@ fn a_gateway_that_would_harm_the_storage_is_neither_started_nor_connected() {
         site.own = Some((layout.clone(), factor));
         assert_eq!((site.run(30), site.last.dials.is_empty()), (reason, reason != Reason::Progressing));
     }
-    assert!(site.world.of(Kind::ConfigMap).iter().all(|it| !it.to_string().contains("member:3901")));
+    let mut configs = site.world.of(Kind::ConfigMap);
+    configs.retain(|it| it["metadata"]["name"].as_str().unwrap().contains("gateway"));
+    assert!(!configs.is_empty() && configs.iter().all(|it| !it.to_string().contains("member:3901")));
 }
 
 #[test]
@@ -203,6 +208,10 @@ fn a_staged_change_of_another_client_and_a_further_zone_are_not_applied() {
     site.world.layout.staged.push(StagedChange { id: id(0x33), role: None });
     assert_eq!((site.run(90), site.world.versions.len()), (Reason::WaitingForLayout, 1));
     site.world.layout.staged.clear();
+    site.edit(&json!({"zoneFrom": {"nodeLabel": "room"}}));
+    for node in ["kn-1", "kn-2", "kn-3"] {
+        site.world.edit(Kind::Node, node, |it| it["metadata"]["labels"]["room"] = "cellar".into());
+    }
     site.world.layout.roles.values_mut().for_each(|it| it.zone = "cellar".to_owned());
     assert_eq!((site.run(30), site.world.versions.len()), (Reason::ZoneNotPossible, 1));
 }

@@ -6,20 +6,21 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use holdfast_crds::operations::gateways::State;
 use holdfast_crds::reports::conditions::GatewayReason;
-use holdfast_crds::reports::status::Time;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::super::{Answers, Decision, GatewayFacts, OwnView, Runs, Storage, step};
+use super::super::{Answers, Decision, OwnView, Runs, Storage};
 use crate::act::Kind;
+use crate::decision;
+use crate::decision::gateways::GatewayView;
 use crate::garage::{Layout, NodeState};
 use crate::observe::{Observation, PeerView};
-use crate::operations::conflicts;
-use crate::operations::rollout::NamedPod;
 use crate::site::members::identity;
 use crate::testing::sim::pools::{self, NAME, NAMESPACE, World, id};
+use crate::testing::sim::reconcile::Scene;
 use crate::{backend, site};
 
+#[derive(Clone)]
 pub struct Site {
     pub world: World,
     /// The identity on the disk of each gateway, by ordinal.
@@ -38,13 +39,17 @@ pub struct Site {
     pub is_observed: bool,
     pub runs: Runs,
     pub last: Decision,
-    seconds: i64,
+    pub seconds: i64,
+    /// The storage nodes of other sites, which are up.
+    pub elsewhere: Vec<NodeId>,
 }
 
 impl Site {
     pub fn new(replicas: usize) -> Self {
-        let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
-        world.settle();
+        Self::beside(World::settled(false), replicas)
+    }
+
+    pub fn beside(world: World, replicas: usize) -> Self {
         let mut site = Self {
             world,
             disks: [0xa0, 0xa1, 0xa2].map(id),
@@ -58,6 +63,7 @@ impl Site {
             runs: Runs::new(),
             last: Decision::default(),
             seconds: 0,
+            elsewhere: Vec::new(),
         };
         site.edit(&json!({"gateway": {"replicas": replicas}}));
         site
@@ -105,10 +111,12 @@ impl Site {
         let core = observation.garage.core.as_mut().unwrap();
         let up = NodeState { metadata_partition: None, ..core.nodes[&id(0x11)].clone() };
         core.nodes.extend((0..3).filter(|it| self.pod(*it).is_some()).map(|it| (self.disks[it], up.clone())));
+        core.nodes.extend(self.elsewhere.iter().map(|id| (*id, up.clone())));
         for (id, node) in &mut core.nodes {
             node.is_up &= !self.silent.contains(id);
         }
-        (core.health.storage_nodes, core.health.storage_nodes_up) = (3, 3);
+        let storage = 3 + u32::try_from(self.elsewhere.len()).unwrap();
+        (core.health.storage_nodes, core.health.storage_nodes_up) = (storage, storage);
         if let Some(why) = self.policy {
             let asked = backend::next_pod::successions(&observation.kubernetes).into_keys();
             observation.kubernetes.refused_pods = asked.map(|key| (key, why.to_owned())).collect();
@@ -122,10 +130,13 @@ impl Site {
         Storage { core, views, endpoints: Vec::new(), factor: self.factor, host: None }
     }
 
-    fn decide(&self) -> Decision {
-        let (observation, storage, mut memory) = (self.observe(), self.storage(), site::Memory::default());
-        let (view, now) =
-            (&observation.kubernetes, pools::now() + jiff::SignedDuration::from_secs(self.seconds));
+    /// The next reconcile, five seconds after the last.
+    pub fn scene(&mut self) -> Scene {
+        self.seconds += 5;
+        let now = pools::now() + jiff::SignedDuration::from_secs(self.seconds);
+        let (mut scene, storage) = (self.world.scene(self.observe(), now), self.storage());
+        let (observation, memory) = (&scene.observation, &mut scene.memory);
+        let view = &observation.kubernetes;
         let mut answers = Answers {
             pushed: self.pushed.iter().map(|rows| (id(0x11), vec![*rows])).collect(),
             ..Answers::default()
@@ -152,53 +163,36 @@ impl Site {
             );
         }
         let input = site::Input {
-            observation: &observation,
-            memory: &memory,
+            observation,
+            memory,
             held: None,
             settings: &self.world.settings,
             entropy: &[0; 32],
         };
         let site =
             backend::with_site(&input, now, |it| it.site.clone()).map(backend::gateway::site_for_gateways);
-        let (previous, silence) = (
-            view.cluster.gateways().cloned().unwrap_or_default(),
-            (GatewayReason::StorageNotObserved, String::new()),
-        );
-        let named =
-            previous.rollout.as_ref().and_then(|it| conflicts::live_pod(view, &it.member.as_ref()?.pod_uid));
-        let facts = GatewayFacts {
-            cluster: view.cluster.id().unwrap(),
-            input: &input,
-            named: named.map_or(NamedPod::Gone, |_| NamedPod::Cached { is_there: None }),
-            previous,
-            site: site.as_ref(),
-            storage: if self.is_observed { Ok(&storage) } else { Err(&silence) },
-            answers: &answers,
-            runs: &self.runs,
-            attempts: &BTreeMap::new(),
-            open: &conflicts::activities(&view.cluster, view),
-            paused: None,
-            requests: &[],
-            timings: &crate::operations::proof::Timings::default(),
-            now: Time::new(now),
+        let storage = if self.is_observed {
+            Ok(storage)
+        } else {
+            Err((GatewayReason::StorageNotObserved, String::new()))
         };
-        step(&facts, &[])
+        scene.gateways = Some((GatewayView { site, storage, answers, target: None }, self.runs.clone()));
+        scene
+    }
+
+    pub fn reconcile(&mut self, scene: &Scene) -> decision::Decision {
+        let mut decision = self.world.reconcile(scene);
+        self.last = decision.plans.gateways.take().unwrap().step;
+        self.runs = self.last.runs.clone();
+        self.kubernetes();
+        decision
     }
 
     /// Reconciles every five seconds, and returns the last reason of `GatewaysReady`.
     pub fn run(&mut self, seconds: i64) -> GatewayReason {
         for _ in 0..seconds / 5 {
-            self.seconds += 5;
-            let decision = self.decide();
-            for action in decision.routing.iter().chain(&decision.layout).chain(&decision.actions) {
-                self.world.perform(action);
-            }
-            self.world.edit(Kind::GarageCluster, NAME, |it| {
-                it["status"]["gateways"] = json!(decision.record);
-                it["status"]["observedGeneration"] = it["metadata"]["generation"].clone();
-            });
-            (self.runs, self.last) = (decision.runs.clone(), decision);
-            self.kubernetes();
+            let scene = self.scene().catching_up_at_once();
+            self.reconcile(&scene);
         }
         self.last.condition.as_ref().map_or(GatewayReason::Serving, |it| it.reason)
     }
@@ -223,6 +217,9 @@ impl Site {
                 pod["status"]["conditions"] = json!([]);
             }
             self.world.put(Kind::Pod, pod);
+        }
+        if self.world.running().len() < 3 {
+            self.world.controllers();
         }
     }
 }

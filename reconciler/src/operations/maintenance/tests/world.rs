@@ -1,25 +1,23 @@
 //! A three-node site with its Kubernetes objects and Garage processes, and the reconciler running against both.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
 use holdfast_crds::reports::conditions::FullyReplicatedReason;
 use holdfast_crds::reports::databases::DatabaseRecord;
 use holdfast_crds::reports::status::{Redundancy, Verification};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use serde_json::{Value, json};
 
 use super::super::*;
 use crate::act::Kind;
-use crate::backend::LiveObjects;
-use crate::node_names::Places;
+use crate::decision::Decision;
 use crate::observe::Observation;
 use crate::operations::proof;
-use crate::site;
 use crate::site::tests::world::{NAME, World as Kube, id};
-use crate::status::{Parts, plan as plan_status};
+use crate::status::plan as plan_status;
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 
@@ -91,14 +89,7 @@ impl World {
     }
 
     pub fn on(backend: Backend) -> Self {
-        static SETTLED: [OnceLock<Kube>; 2] = [OnceLock::new(), OnceLock::new()];
-        let kube = SETTLED[backend as usize].get_or_init(|| {
-            let make = if backend == Backend::Pool { Kube::new } else { Kube::on_claims };
-            let mut kube = make(&["kn-1", "kn-2", "kn-3"]);
-            kube.settle();
-            kube
-        });
-        let kube = kube.clone();
+        let kube = Kube::settled(backend == Backend::Claims);
         let ids: Vec<NodeId> = kube.running().into_iter().map(|(_, id)| id).collect();
         let garage = Garage::settled(kube.layout.version.0, &kube.layout.roles, &ids);
         let proven = Some(kube.layout.version.0);
@@ -304,31 +295,6 @@ impl World {
         }
     }
 
-    fn live(&self, member: &MemberName) -> LiveObjects {
-        if let Some(name) = member.garage_node() {
-            let view = self.kube.kubernetes();
-            let pods = view.pods.iter().filter(|pod| site::pods::garage_node(pod) == Some(name));
-            let pods: Vec<Pod> = pods.map(|pod| Pod::clone(pod)).collect();
-            let machine = crate::backend::claims::live::machine(&view, member, &pods);
-            let node = machine
-                .as_ref()
-                .and_then(|name| view.nodes.get(name))
-                .map(|node| Box::new(Node::clone(node)));
-            let stateful_set = Ok(view.stateful_sets.get(name).map(|set| Box::new((**set).clone())));
-            let on_claims = Some(crate::backend::live::OnClaims { stateful_set, machine });
-            return LiveObjects { pair: member.clone(), node: Ok(node), pods: Ok(pods), on_claims };
-        }
-        let node = self.kube.map::<Node>(Kind::Node).remove(member.node.as_str());
-        let pods = self.kube.map::<Pod>(Kind::Pod).into_iter();
-        let pods = pods.filter(|(name, _)| name.ends_with(member.node.as_str()));
-        LiveObjects {
-            pair: member.clone(),
-            node: Ok(node.map(|node| Box::new(Node::clone(&node)))),
-            pods: Ok(pods.map(|(_, pod)| Pod::clone(&pod)).collect()),
-            on_claims: None,
-        }
-    }
-
     /// A write to Kubernetes: counted, and it may fail. Whether its answer says that it was done.
     fn write(&mut self, name: &'static str, action: &Action) -> bool {
         let fault = self.garage.faults.next(name);
@@ -362,24 +328,12 @@ impl World {
         }
     }
 
-    /// What the API server says to a dry run: a patch whose tests fail is a conflict.
-    fn would_accept(&self, action: &Action) -> bool {
-        let (target, patch) = match action {
-            Action::Patch { target, patch, dry_run: true, .. } => (target, patch),
-            Action::Delete { target, dry_run: true, .. } => return self.kube.objects.contains_key(target),
-            other => panic!("{other:?}"),
-        };
-        let mut copy = self.kube.objects[target].clone();
-        json_patch::patch(&mut copy, patch).is_ok()
-    }
-
     /// One whole reconcile, as the controller runs it.
     pub fn reconcile(&mut self) -> ServiceStep {
         self.garage.crashed = false;
         let raw = self.cluster().clone();
         let mut kubernetes = self.kube.kubernetes();
         kubernetes.ended_pods = Arc::new(self.ended.iter().cloned().collect());
-        let cluster = Arc::clone(&kubernetes.cluster);
         let recorded =
             self.service().and_then(|s| s.replacement?.layout_version).map(|v| v.0).max(self.proven);
         let order: Vec<NodeId> = self.kube.running().into_iter().map(|(_, id)| id).collect();
@@ -389,45 +343,14 @@ impl World {
             let seen = self.seen.get(id).filter(|_| !node.is_up);
             node.last_seen_secs_ago = seen.map(|at| u64::try_from(self.now - at).unwrap());
         }
-        let observation = Observation { kubernetes, garage };
-        let memory = self.kube.memory(&observation);
-        let settings = self.kube.settings.clone();
-        let held = held(&observation.kubernetes);
-        let entropy = [0; 32];
-        let input = site::Input {
-            observation: &observation,
-            memory: &memory,
-            held: held.as_ref(),
-            settings: &settings,
-            entropy: &entropy,
-        };
-        let pools = crate::site_plan::step(&input, time(self.now));
-        let proof = self.proof();
-        let live = live_member(&cluster).map(|member| self.live(&member));
-        let now = Time::new(time(self.now));
-        let input = Input {
-            observation: &observation,
-            stored: &raw,
-            live: live.as_ref(),
-            memory: &memory,
-            settings: &settings,
-            proof: &proof,
-            dry_run: None,
-        };
-        let mut decided = step(&input, now);
-        let mut asked = true;
-        if !decided.checks.is_empty() {
-            assert_eq!(decided.actions, [], "nothing is done before it was asked about");
-            asked = decided.checks.iter().all(|check| self.would_accept(check));
-            let dry_run = asked.then_some(Ok(()));
-            decided = step(&Input { dry_run, ..input }, now);
-        }
-        let mut parts = Parts::default();
-        parts.pools(&pools);
-        if asked {
-            crate::controllers::cluster::add_to_status(&decided, &mut parts).unwrap();
-        }
-        parts.name_places(&Places::read(&observation, &memory));
+        let mut scene = self.kube.scene(Observation { kubernetes, garage }, time(self.now));
+        scene.proof = Some(self.proof());
+        let Decision { plans, status: parts, .. } = self.kube.decide(&scene);
+        let decided = plans.maintenance;
+        assert!(
+            decided.checks.is_empty() || decided.actions.is_empty(),
+            "nothing is done before it was asked about"
+        );
         self.check_conditions(&decided);
         let due = plan_status(&raw["status"], &parts, Some(1), time(self.now));
         if let Some(due) = due {
@@ -437,7 +360,7 @@ impl World {
                 return decided;
             }
         }
-        if asked {
+        if plans.is_evaluated {
             for action in &decided.actions {
                 self.check_removal(action, &raw);
                 if !self.act(action) {
@@ -446,11 +369,7 @@ impl World {
                 self.check();
             }
         }
-        let is_busy = decided.service.as_ref().is_some_and(NodeLocalService::is_under_way);
-        let budgets = pools.eviction.iter().flat_map(|it| {
-            it.plan(&observation.kubernetes, site::resources::eviction::State::Whole, is_busy)
-        });
-        for action in &pools.actions.iter().cloned().chain(budgets).collect::<Vec<_>>() {
+        for action in &plans.site.actions {
             let before = self.label(SERVICED);
             self.act(action);
             let after = self.label(SERVICED);

@@ -23,28 +23,29 @@ fn four() -> World {
 
 /// One reconciliation of the removal under a proof that is True. Its record is stored and its actions are performed.
 fn reconcile(world: &mut World) -> Outcome {
-    let context = Context { maintenance: None, timings: &Timings::default() };
-    let outcome = with_input(world, |input| plan(input, &context, at(0)));
-    world.edit(Kind::GarageCluster, NAME, |cluster| {
-        cluster["status"]["memberRemoval"] = json!(outcome.record);
-    });
+    let mut scene = world.scene(world.observe_views(), at(0).timestamp());
+    scene.proof = Some(verified(world));
+    let outcome = world.decide_and_store(&scene).plans.removal;
     outcome.actions.iter().for_each(|action| world.perform(action));
     outcome
 }
 
-fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
-    let observation = world.observe_views();
+fn verified(world: &World) -> proof::ProofDecision {
     let verification = Verification {
         layout_version: Some(world.layout.version),
         started_at: Some(at(0)),
         ..Verification::default()
     };
-    let proof = proof::ProofDecision {
+    proof::ProofDecision {
         redundancy: Some(Redundancy { verification: Some(verification), ..Redundancy::default() }),
         condition: Some(proof::Condition::yes(FullyReplicatedReason::Verified, String::new())),
         actions: Vec::new(),
         made_up_after: 0,
-    };
+    }
+}
+
+fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
+    let observation = world.observe_views();
     let (memory, settings) = (world.memory(&observation), world.settings.clone());
     let input = Input {
         observation: &observation,
@@ -52,7 +53,7 @@ fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
         live: None,
         memory: &memory,
         settings: &settings,
-        proof: &proof,
+        proof: &verified(world),
         dry_run: None,
     };
     decide(&input)
@@ -107,7 +108,7 @@ fn two_requests_at_once_remove_no_member() {
     drain(&mut world, FOURTH, "true");
     drain(&mut world, "site-a-node-local-fast-kn-3", "true");
     let outcome = reconcile(&mut world);
-    assert_eq!((reason(&outcome), outcome.busy()), (Some(Reason::Refused), None));
+    assert_eq!((reason(&outcome), outcome.under_way()), (Some(Reason::Refused), None));
 }
 
 /// The fourth member has lost its role, and its removal is in this phase.

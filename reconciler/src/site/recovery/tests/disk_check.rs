@@ -46,6 +46,7 @@ fn set_report(pod: &mut Value, report: &Value) {
 /// Settles while each Pod that starts reports its identity, and how many hours ago it found blocks beside empty metadata.
 fn settle_reporting(world: &mut World, found_hours_ago: impl Fn(&str) -> Option<i64>) {
     for _ in 0..40 {
+        let before = (world.version, world.writes, world.ledger.len());
         for pod in world.of(Kind::Pod).into_iter().cloned().collect::<Vec<_>>() {
             let Some(node) = pod["spec"]["nodeName"].as_str().filter(|_| pod["status"]["phase"] == "Running")
             else {
@@ -62,7 +63,9 @@ fn settle_reporting(world: &mut World, found_hours_ago: impl Fn(&str) -> Option<
         let step = world.plan();
         step.actions.iter().for_each(|action| world.perform(action));
         world.write_status(&step);
-        world.controllers();
+        if !world.controllers() && before == (world.version, world.writes, world.ledger.len()) {
+            return;
+        }
     }
 }
 

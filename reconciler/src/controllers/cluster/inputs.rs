@@ -1,0 +1,99 @@
+//! Everything that a reconcile reads before it decides.
+
+use holdfast_crds::reports::status::Time;
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+
+use super::federation_io::{self, Reports};
+use super::gateways_read::{self, GatewayReads};
+use super::memory::Memory;
+use super::observation::observe;
+use super::read::Live;
+use super::{Shared, factor_io, ledger_io};
+use crate::decision::Input;
+use crate::decision::factor::FactorInput;
+use crate::decision::federation::FederationInput;
+use crate::decision::gateways::{self, GatewayInput};
+use crate::observe::Observation;
+use crate::operations::federation::Survey;
+
+pub(super) struct Reads {
+    pub(super) observation: Observation,
+    pub(super) factor: FactorInput,
+    pub(super) federation: Option<Reports>,
+    pub(super) gateways: Option<GatewayReads>,
+}
+
+impl Reads {
+    /// `clock` says why the clock cannot be trusted.
+    pub(super) async fn gather(
+        shared: &Shared,
+        live: &Live,
+        clock: Option<&'static str>,
+        memory: &mut Memory,
+        now: Timestamp,
+    ) -> Self {
+        let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+        let mut observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
+        shared.metrics.observed(&namespace, &name, &observation.garage);
+        shared.metrics.members(&namespace, &name, &observation.kubernetes);
+        let factor = factor_io::read(shared, &mut observation, memory).await;
+        ledger_io::read(shared, &observation, memory, now).await;
+        let federation =
+            Box::pin(federation_io::read(shared, &mut observation, memory, Time::new(now))).await;
+        let survey = federation.as_ref().map(|it| &it.survey);
+        let gateways =
+            Box::pin(read_gateways(shared, live, &mut observation, survey, memory, Time::new(now))).await;
+        Self { observation, factor, federation, gateways }
+    }
+
+    pub(super) fn input<'a>(
+        &'a self,
+        shared: &'a Shared,
+        live: &'a Live,
+        memory: &'a Memory,
+        now: Timestamp,
+    ) -> Input<'a> {
+        Input {
+            observation: &self.observation,
+            stored: &live.raw,
+            settings: &shared.settings.pools,
+            timings: shared.timings(),
+            memory: &memory.pool,
+            guards: memory.guards.clone(),
+            snapshots: memory.copies.now(),
+            factor: &self.factor,
+            federation: self.federation.as_ref().map(|it| FederationInput {
+                survey: &it.survey,
+                probes: &memory.remote.probes,
+                attempts: memory.remote.attempts(),
+            }),
+            gateways: self.gateways.as_ref().map(|it| GatewayInput {
+                view: &it.view,
+                runs: &memory.gateways.runs,
+                attempts: memory.gateways.dials.attempts(),
+                refused: &memory.gateways.refused,
+            }),
+            disk: memory.replace_disk.clone(),
+            entropy: rand::random(),
+            now,
+            #[cfg(test)]
+            assumed_proof: None,
+        }
+    }
+}
+
+/// `None` if there are no gateways to run.
+pub(super) async fn read_gateways(
+    shared: &Shared,
+    live: &Live,
+    observation: &mut Observation,
+    survey: Option<&Survey>,
+    memory: &mut Memory,
+    now: Time,
+) -> Option<GatewayReads> {
+    if !gateways::are_run(&observation.kubernetes, &shared.settings.pools, survey) {
+        return None;
+    }
+    Some(gateways_read::read(shared, live, observation, (&memory.pool, &mut memory.gateways), now).await)
+}

@@ -1,0 +1,101 @@
+//! Gathers what the verdicts on restarts, evictions and machines depend on.
+
+use holdfast_crds::operations::operation::{Activity, Stored};
+use holdfast_crds::operations::rollout::{RenewalPhase, RenewedMember};
+use holdfast_crds::reports::status::Phase;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+
+use super::Input;
+use super::rollout::RolloutPlan;
+use crate::act::Action;
+use crate::observe::Observation;
+use crate::operations::disruption::verdicts::{Commitments, Eviction, Grounds};
+use crate::operations::disruption::{self, DisruptionDecision, majority};
+use crate::operations::{conflicts, federation, proof};
+use crate::site::SitePlan;
+use crate::site::resources::eviction::{Guard, State};
+
+/// Whether all storage nodes have caught up. `None` for a cluster without storage of its own.
+pub(super) fn catch_up(
+    input: &Input<'_>,
+    site: &proof::Site,
+    next: &Stored<'_>,
+) -> Option<DisruptionDecision> {
+    if !site.storage_tier {
+        return None;
+    }
+    let beginning = || next.activities().iter().find(|it| it.needs_every_member()).map(conflicts::busy);
+    let site = proof::Site { busy: site.busy.clone().or_else(beginning), ..site.clone() };
+    let facts = proof::Facts::read(&site, &input.observation.garage, input.time(), &input.proof_settings());
+    let verification = next.redundancy.and_then(|redundancy| redundancy.verification.as_ref());
+    let of_nodes = disruption::Input {
+        facts: facts.as_ref().map_err(String::as_str),
+        machines: &disruption::machines(input.view(), input.memory),
+        service: next.maintenance,
+        no_spare: disruption::needs_every_node(input.view()),
+        verified_at: verification.filter(|it| it.phase == Phase::Verified).and_then(|it| it.verified_at),
+        timings: &input.timings,
+    };
+    Some(disruption::step(
+        &of_nodes,
+        input.cluster().status.as_ref().and_then(|status| status.disruption.as_ref()),
+    ))
+}
+
+pub(super) fn grounds<'a>(
+    input: &Input<'_>,
+    site: &proof::Site,
+    plan: &'a SitePlan,
+    catch_up: Option<&DisruptionDecision>,
+) -> Grounds<'a> {
+    let observation = input.observation;
+    let core = observation.garage.core.as_ref().ok();
+    let shared_machine = core.zip(site.replication_factor).and_then(|(core, factor)| {
+        let machines = disruption::machines(input.view(), input.memory);
+        disruption::shared_machine(&machines, &core.layout, factor)
+            .or_else(|| majority::without_a_machine(observation, &machines))
+    });
+    Grounds {
+        nodes: catch_up.map(|it| it.condition.clone()),
+        obstacle: plan.obstacle.as_ref(),
+        no_majority: majority::without_a_member(observation).err(),
+        shared_machine,
+        lacks_turn: input.federation.as_ref().and_then(|it| it.survey.bars_disruption()),
+        clock: input.view().clock,
+        is_pruned: input.guards.still_pruned(input.now).is_some(),
+        has_budget: plan.eviction.as_ref().is_some_and(Guard::is_requested),
+    }
+}
+
+pub(super) fn commitments<'a>(
+    cluster: &GarageCluster,
+    plan: &SitePlan,
+    open: &'a [Activity],
+    proof: &proof::ProofDecision,
+    rollout: &RolloutPlan,
+    federation: Option<&'a federation::Decision>,
+) -> Commitments<'a> {
+    let (redundancy, reason) = (proof.redundancy.as_ref(), proof.condition.as_ref().map(|it| it.reason));
+    Commitments {
+        open,
+        // The members of a pool are never evicted.
+        awaits_proof: plan
+            .eviction
+            .as_ref()
+            .and_then(|_| conflicts::awaiting_proof(cluster, redundancy, reason)),
+        restarts_next: rollout
+            .member()
+            .filter(|it| it.phase != RenewalPhase::Returning)
+            .map(RenewedMember::member),
+        closed_turn: federation.and_then(|it| it.withheld.as_ref()),
+        turn_note: federation.map_or("", |it| &it.note),
+        has_voted: federation.is_some_and(|it| !it.record.own.votes.is_empty()),
+    }
+}
+
+/// The writes that make the disruption budgets follow the verdict.
+pub(super) fn budgets(observation: &Observation, plan: &SitePlan, verdict: Eviction) -> Vec<Action> {
+    let Some(guard) = &plan.eviction else { return Vec::new() };
+    let state = State::of(observation, verdict == Eviction::Allowed);
+    guard.plan(&observation.kubernetes, state, verdict == Eviction::Busy)
+}

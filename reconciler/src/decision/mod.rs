@@ -1,0 +1,212 @@
+//! The decision of one reconcile of a GarageCluster. Pure.
+//!
+//! [`decide`] runs the planners in order. Each can only read the answers of earlier ones. Where one restricts another, as a federation
+//! does a change of the layout, it says so in its own answer, and this module combines the two.
+
+pub(crate) mod disk;
+mod disruption;
+pub(crate) mod factor;
+pub(crate) mod federation;
+pub(crate) mod gateways;
+pub(crate) mod guards;
+mod input;
+pub(crate) mod proofs;
+mod requeue;
+pub(crate) mod rollout;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use holdfast_crds::operations::operation::Stored;
+use holdfast_crds::reports::status::Time;
+
+pub(crate) use self::input::{Answers, DryRun, Input, Need, Undecided};
+pub(crate) use self::status::unwatched;
+use crate::act::Action;
+use crate::node_names::Places;
+use crate::operations::disruption::verdicts::{Commitments, Verdicts, verdicts};
+use crate::operations::maintenance::{self, ServiceStep};
+use crate::operations::proof::ProofDecision;
+use crate::operations::replace_disk::Found;
+use crate::operations::rollout::RolloutDecision;
+use crate::operations::{self, rebuild, removal, rpc_secret};
+use crate::site::{self, SitePlan};
+use crate::site_plan;
+use crate::site_requests::Site;
+use crate::status::Parts;
+
+/// What a reconcile writes, and what it does after that.
+pub(crate) struct Decision {
+    pub(crate) plans: Plans,
+    pub(crate) disk: disk::DiskPlan,
+    /// The contents of the status write.
+    pub(crate) status: Parts,
+    pub(crate) places: Places,
+}
+
+/// The answer of each planner.
+pub(crate) struct Plans {
+    /// Its actions include the budgets, and the roles of gateways beside the members.
+    pub(crate) site: SitePlan,
+    pub(crate) proof: ProofDecision,
+    pub(crate) scrubs: proofs::Scrubs,
+    pub(crate) rpc_secret: rpc_secret::Decision,
+    pub(crate) factor: operations::factor::Decision,
+    pub(crate) maintenance: ServiceStep,
+    /// False after an inconclusive dry run. The record and the conditions of `maintenance` then stay as they are stored.
+    pub(crate) is_evaluated: bool,
+    pub(crate) removal: removal::Outcome,
+    catch_up: Option<operations::disruption::DisruptionDecision>,
+    pub(crate) verdicts: Verdicts,
+    pub(crate) rollout: Option<RolloutDecision>,
+    pub(crate) gateways: Option<gateways::GatewayPlan>,
+    pub(crate) federation: Option<operations::federation::Decision>,
+    rebuild: Option<rebuild::Decision>,
+}
+
+/// Decides one reconcile, or returns what must be read first. The caller adds that to `answers` and calls again.
+pub(crate) fn decide(input: &Input<'_>, answers: &Answers) -> Result<Decision, Undecided> {
+    let plans = plan(input, answers)?;
+    let places = Places::read(input.observation, input.memory);
+    let status = status::of_plans(input, &plans, &places).map_err(Undecided::Unwritable)?;
+    // Without an evaluation, the status lacks the hold.
+    let disk =
+        if plans.is_evaluated { disk::plan(input, &status) } else { disk::DiskPlan::idle(&input.disk) };
+    Ok(Decision { status: status::with_disk(status, &disk), plans, disk, places })
+}
+
+impl Decision {
+    /// Completes a decision whose disk replacement had a need. No planner depends on that, so urgent actions do not wait for it.
+    pub(crate) fn resume(self, site: Box<Site>, found: &Found, now: Time) -> Self {
+        let disk = disk::resume(site, &self.disk.memory, found, now);
+        Self { status: status::with_disk(self.status, &disk), disk, ..self }
+    }
+}
+
+/// E6: the decision for a deleted GarageCluster, of which only the edge gateways have anything left to do.
+pub(crate) fn on_deletion(
+    input: &Input<'_>,
+    answers: &Answers,
+) -> Result<(Option<gateways::GatewayPlan>, Parts), Undecided> {
+    let plan = gateways::plan(input, &input.for_site(None), gateways::named_pod(input, answers)?, false);
+    let mut status = Parts::default();
+    status::gateways(input, plan.as_ref(), &mut status).map_err(Undecided::Unwritable)?;
+    Ok((plan, status))
+}
+
+fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
+    let Input { observation, stored, memory, settings, ref timings, .. } = *input;
+    let (cluster, now) = (input.cluster(), input.time());
+    // These needs follow from the stored records, so no planner runs twice for them.
+    let live = answers.member(cluster)?;
+    let member_pod = rollout::named_pod(input, answers, rollout::stored(cluster))?;
+    let gateway_pod = gateways::named_pod(input, answers)?;
+
+    // The members, and what is proven of their data.
+    let held = maintenance::held(&observation.kubernetes);
+    let of_site = input.for_site(held.as_ref());
+    let site = site_plan::step(&of_site, input.now);
+    let for_proofs = proofs::site(input);
+    let proof = proofs::redundancy(input, &for_proofs);
+    let scrubs = proofs::scrubs(input, &for_proofs, &proof);
+
+    // The operations that an administrator has requested.
+    let rpc_secret = change_rpc_secret(input, answers, &of_site, &site)?;
+    let factor = factor::plan(input, &of_site, &site, &proof);
+    let proof = if factor::replaces_layout(cluster, &factor) { proof.without_layout(now) } else { proof };
+    let of_members = if factor::outdates_members(cluster, &factor) { &[] } else { &site.actions[..] };
+    let of_member =
+        maintenance::Input { observation, stored, live, memory, settings, proof: &proof, dry_run: None };
+    let (maintenance, is_evaluated) = maintain(&of_member, answers, now)?;
+    let service = if is_evaluated { maintenance.service.as_ref() } else { cluster.service() };
+    let removal = removal::plan(&of_member, &removal::Context { maintenance: service, timings }, now);
+    let rebuild =
+        rebuild::plan(&rebuild::Input { observation, site: &site, proof: &proof, settings, timings }, now);
+
+    // An operation keeps the others waiting from the reconcile in which it begins.
+    let mut next = Stored::new(cluster, []);
+    (next.maintenance, next.redundancy, next.removal) =
+        (service, proof.redundancy.as_ref(), removal.under_way());
+    (next.factor, next.rpc_secret) = (factor.record.as_ref(), rpc_secret.record.as_ref());
+
+    // What may go down. The operator's own restarts go first, and drains get what is left.
+    let catch_up = disruption::catch_up(input, &for_proofs, &next);
+    let grounds = disruption::grounds(input, &for_proofs, &site, catch_up.as_ref());
+    let restart = verdicts(&grounds, &Commitments::default()).restart;
+    let rollout = rollout::plan(input, &site, &restart, &next, member_pod);
+    next.rollout = rollout.step.as_ref().map(|step| &step.record);
+    let open = next.activities();
+
+    let changes_roles =
+        of_members.iter().chain(&maintenance.actions).chain(&removal.actions).any(Action::changes_roles);
+    let is_busy = changes_roles || gateways::must_yield(cluster, &open);
+    let gateways = gateways::plan(input, &of_site, gateway_pod, is_busy);
+    let planned = of_members.iter().chain(gateways.iter().flat_map(|it| &it.site_layout));
+    let own = federation::OwnPlans {
+        local: federation::local(input, &site, &grounds, &restart, &rollout, service),
+        changes_roles: planned.clone().any(Action::changes_roles),
+        proof: &proof,
+        maintenance: &maintenance,
+        gateways: gateways.as_ref(),
+    };
+    let federation = federation::plan(input, &of_site, &own);
+    let commitments = disruption::commitments(cluster, &site, &open, &proof, &rollout, federation.as_ref());
+    let verdicts = verdicts(&grounds, &commitments);
+
+    let guard = federation.as_ref().map(|it| &it.layout);
+    let permitted = planned.filter(|action| guard.is_none_or(|it| it.permits(action))).cloned();
+    let actions = permitted.chain(disruption::budgets(observation, &site, verdicts.eviction)).collect();
+    Ok(Plans {
+        site: SitePlan { actions, ..site },
+        maintenance: match guard {
+            Some(guard) => guard.own_part(maintenance),
+            None => maintenance,
+        },
+        rollout: rollout.step,
+        proof,
+        scrubs,
+        rpc_secret,
+        factor,
+        is_evaluated,
+        removal,
+        catch_up,
+        verdicts,
+        gateways,
+        federation,
+        rebuild,
+    })
+}
+
+fn change_rpc_secret(
+    input: &Input<'_>,
+    answers: &Answers,
+    site: &site::Input<'_>,
+    plan: &SitePlan,
+) -> Result<rpc_secret::Decision, Need> {
+    let facts = rpc_secret::Facts {
+        site,
+        paused: input.paused(plan),
+        keys: answers.keys.as_ref(),
+        now: input.time(),
+    };
+    let decision = rpc_secret::step(&facts);
+    if decision.needs_keys && answers.keys.is_none() { Err(Need::Keys) } else { Ok(decision) }
+}
+
+/// The step of the hold or the replacement, and whether its dry run was conclusive.
+fn maintain(
+    input: &maintenance::Input<'_>,
+    answers: &Answers,
+    now: Time,
+) -> Result<(ServiceStep, bool), Need> {
+    let dry_run = match &answers.dry_run {
+        Some(DryRun::Evaluated(verdict)) => Some(verdict.clone()),
+        Some(DryRun::Inconclusive) | None => None,
+    };
+    let step = maintenance::step(&maintenance::Input { dry_run, ..*input }, now);
+    match answers.dry_run {
+        None if !step.checks.is_empty() => Err(Need::DryRun(step.checks)),
+        Some(DryRun::Inconclusive) => Ok((step, false)),
+        _ => Ok((step, true)),
+    }
+}
