@@ -5,6 +5,7 @@ pub mod crd;
 pub mod extras;
 pub mod merge;
 pub mod node;
+pub mod parse;
 pub mod reference;
 pub mod schema;
 pub mod spec;

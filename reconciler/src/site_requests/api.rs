@@ -11,7 +11,9 @@ use k8s_openapi::api::authorization::v1::{
 };
 use k8s_openapi::api::core::v1::{Node, PersistentVolume};
 use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
+};
 use kube::{Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -168,7 +170,10 @@ impl Api {
         let params =
             PatchParams { dry_run, field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
         let body = Patch::Merge(patch(site, plan));
-        let api: kube::Api<GarageCluster> = self.api();
+        // The answer is not used, so it is not parsed as a GarageCluster.
+        let resource = ApiResource::erase::<GarageCluster>(&());
+        let api =
+            kube::Api::<DynamicObject>::namespaced_with(self.client.clone(), &self.namespace, &resource);
         let written = async {
             match api.patch(name, &params, &body).await {
                 Err(kube::Error::Api(status)) if status.code == 409 && !last => Ok(false),

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use holdfast_crds::reports::conditions::{Condition, ConditionType};
+use holdfast_crds::resources::parse;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -90,7 +91,7 @@ impl Parts {
         };
         let mut status = stored.clone();
         json_patch::merge(&mut status, &Value::Object(write.patch));
-        let status = serde_json::from_value(status)
+        let status = parse::cluster_status(&status)
             .inspect_err(|error| tracing::error!(%error, "the next status cannot be read"))
             .ok()?;
         Some(Cow::Owned(GarageCluster {

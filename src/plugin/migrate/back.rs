@@ -10,6 +10,7 @@ use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER, label, p
 use holdfast_crds::operations::operation::Stored;
 use holdfast_crds::operations::requests::RequestKind;
 use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::resources::parse;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -71,7 +72,7 @@ fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {
 fn check(inventory: &Inventory, found: &mut Findings) {
     for cluster in &inventory.clusters {
         let title = title(cluster);
-        let Ok(typed) = GarageCluster::deserialize(cluster) else {
+        let Ok(typed) = parse::cluster(cluster) else {
             found.blockers.push(format!(
                 "{title}: this release cannot read it; use the plugin of the installed release"
             ));

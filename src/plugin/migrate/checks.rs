@@ -8,6 +8,7 @@ use holdfast_crds::names::{GROUP, ONE_SHOT, PREFIX, label, previous};
 use holdfast_crds::reports::conditions::{ConditionType, OF_THE_FULL_OPERATOR};
 use holdfast_crds::reports::status::NodeLocalService;
 use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::parse;
 use holdfast_crds::resources::support::unsupported;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde::Deserialize as _;
@@ -111,7 +112,7 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
         all.iter().filter(|it| belongs_to(it, cluster)).cloned().collect()
     };
     let (nodes, claims, others) = (own(&inventory.nodes), own(&inventory.claims), own(&inventory.others));
-    let typed = match GarageCluster::deserialize(cluster) {
+    let typed = match parse::cluster(cluster) {
         Ok(typed) => typed,
         Err(error) => {
             return found.blockers.push(format!("{}: this release cannot read it: {error}", title(cluster)));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_crds::operations::requests::{Disruptive, RequestKind};
+use holdfast_crds::resources::parse;
 use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec};
 use http::StatusCode;
 use http::header::DATE;
@@ -91,12 +92,10 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
     let raw: Value = serde_json::from_slice(&body).map_err(|_| unread(Cause::Malformed))?;
     let date = head.headers.get(DATE).and_then(|date| date.to_str().ok());
     let answered_at = date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp()));
-    if let Ok(cluster) = GarageCluster::deserialize(&raw) {
+    if let Ok(cluster) = parse::cluster(&raw) {
         return Ok(Stored::Whole(Live { raw, cluster: Arc::new(cluster), answered_at }));
     }
-    // Only after a failure, because tracking the path records every key.
-    let read = serde_path_to_error::deserialize::<_, GarageCluster>(&raw);
-    let field = read.err().map(|error| error.path().to_string()).unwrap_or_default();
+    let field = parse::unreadable_field(&raw).unwrap_or_default();
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());
     cluster.metadata = ObjectMeta::deserialize(&raw["metadata"]).map_err(|_| unread(Cause::Malformed))?;
     Ok(Stored::Unreadable(Live { raw, cluster: Arc::new(cluster), answered_at }, field))

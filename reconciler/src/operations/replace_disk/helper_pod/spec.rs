@@ -119,8 +119,11 @@ fn without_mesh() -> Value {
 pub fn pod(name: &str, spec: &Value) -> Result<Pod, Error> {
     let mut metadata = without_mesh();
     metadata["name"] = name.into();
-    serde_json::from_value(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
-        .map_err(|error| Error::failed(format!("Pod {name} cannot be built: {error}")))
+    // As text, it shares the deserializer of the Kubernetes client.
+    serde_json::from_str(
+        &json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}).to_string(),
+    )
+    .map_err(|error| Error::failed(format!("Pod {name} cannot be built: {error}")))
 }
 
 /// The Job that `disk --job` prints. Its deadline covers scheduling and the image pull too.
