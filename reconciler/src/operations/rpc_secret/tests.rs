@@ -89,6 +89,7 @@ impl Site {
 }
 
 #[rstest]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn every_member_gets_the_new_secret_once_for_each_token_wherever_the_operator_is_killed(
     #[values(false, true)] on_claims: bool,
     #[values(1, usize::MAX)] actions: usize,

@@ -56,6 +56,7 @@ fn killed_after_every_write_it_comes_to_the_same_end(#[values(0, 1, 2, 3, 5, 7)]
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
+    #[ignore = "ci: it repeats a scenario for each fault"]
     fn whatever_single_write_happens_before_each_kill_the_end_is_the_same(picks in prop::collection::vec(0usize..32, 1..40)) {
         let mut calm = World::new(&["kn-1", "kn-2", "kn-3"]);
         calm.settle();

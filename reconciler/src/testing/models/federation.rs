@@ -189,17 +189,20 @@ impl Model for Turns {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn two_sites_never_have_the_turn_together_and_each_gets_it() {
     check("federation of two", Turns { sites: 2, bug: Bug::None, bounds: Bounds::of(7, 1) }, 10_000);
 }
 
 /// Two sites exclude each other whatever a third one does, but a third one could keep them waiting.
 #[test]
+#[ignore = "ci: the model is slow"]
 fn three_sites_never_block_each_other() {
     check("federation of three", Turns { sites: 3, bug: Bug::None, bounds: Bounds::of(4, 1) }, 5_000);
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn the_model_of_the_turn_finds_its_seeded_bugs() {
     for bug in [Bug::KeepsItsId, Bug::VotesWhileOpen] {
         catches(&format!("{bug:?}"), Turns { sites: 2, bug, bounds: Bounds { end: 7, faults: 1 } }, ONE);

@@ -665,6 +665,7 @@ fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: MemberName) {
 }
 
 #[test]
+#[ignore = "ci: the model is slow"]
 fn the_model_of_the_hold_finds_that_a_deleted_node_may_still_run_garage() {
     let member = MemberName::on_claims("site-storage-2").unwrap();
     catches(

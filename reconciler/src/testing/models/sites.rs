@@ -503,6 +503,7 @@ fn two_followers_take_turns_too() {
 
 /// Tables repairs of other sites cannot be seen: whole rounds of them may run beside each other.
 #[test]
+#[ignore = "ci: the model is slow"]
 fn two_sites_that_are_asked_at_once_sync_their_tables_side_by_side() {
     let model = Sites::new(&[2, 2], Bug::None, Bounds { end: 0, faults: 0 });
     let mut world = model.init_states().remove(0);

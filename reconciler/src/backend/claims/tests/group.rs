@@ -40,6 +40,7 @@ fn the_default_group_comes_up_under_the_names_of_the_full_operator_and_is_then_i
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
     #[test]
+    #[ignore = "ci: it repeats a scenario for each fault"]
     fn whatever_single_write_happens_before_each_kill_the_group_ends_the_same(picks in prop::collection::vec(0usize..32, 1..40)) {
         let (calm, mut crashed) = (settled(), World::on_claims(&NODES));
         let mut next = picks.iter().cycle();

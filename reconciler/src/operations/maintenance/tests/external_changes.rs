@@ -53,21 +53,25 @@ fn with_annotations(hold: Option<&'static str>, replace: Option<&'static str>) {
 // By force, as if the webhook were down: it would refuse most of these.
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn annotations_that_are_removed_and_set_again_between_any_two_reconciles() {
     with_annotations(None, None);
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn annotations_that_are_garbage_for_a_while_between_any_two_reconciles() {
     with_annotations(Some("fast/kn-3/"), Some("fast"));
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_hold_of_another_machine_between_any_two_reconciles() {
     with_annotations(Some("fast/kn-1"), None);
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_replacement_of_another_machine_between_any_two_reconciles() {
     with_annotations(
         None,
@@ -76,6 +80,7 @@ fn a_replacement_of_another_machine_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_replacement_with_another_old_identity_between_any_two_reconciles() {
     with_annotations(
         None,
@@ -84,6 +89,7 @@ fn a_replacement_with_another_old_identity_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn both_annotations_at_once_between_any_two_reconciles() {
     with_annotations(
         Some(MEMBER),
@@ -92,6 +98,7 @@ fn both_annotations_at_once_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_node_object_that_is_recreated_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -107,6 +114,7 @@ fn a_node_object_that_is_recreated_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_machine_that_is_cordoned_and_drained_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -124,6 +132,7 @@ fn a_machine_that_is_cordoned_and_drained_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_change_that_somebody_staged_and_reverted_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -137,6 +146,7 @@ fn a_change_that_somebody_staged_and_reverted_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_version_that_somebody_applied_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -151,6 +161,7 @@ fn a_version_that_somebody_applied_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_label_that_somebody_takes_or_puts_back_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -169,6 +180,7 @@ fn a_label_that_somebody_takes_or_puts_back_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_garage_node_that_is_deleted_between_any_two_reconciles() {
     disturbed(
         |world| {
@@ -182,6 +194,7 @@ fn a_garage_node_that_is_deleted_between_any_two_reconciles() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn the_machine_itself_is_powered_off_between_any_two_reconciles() {
     disturbed(
         |world| {

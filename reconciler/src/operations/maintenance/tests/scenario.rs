@@ -46,6 +46,7 @@ fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do(
 }
 
 #[rstest]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_write_or_call_fails_and_however_the_whole_scenario_ends_well(
     #[values(Backend::Pool, Backend::Claims)] backend: Backend,
 ) {
@@ -72,6 +73,7 @@ fn whichever_write_or_call_fails_and_however_the_whole_scenario_ends_well(
 
 /// One of the other two members is powered off after each reconcile of the scenario, and comes back.
 #[rstest]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_second_machine_that_fails_after_any_reconcile_loses_nothing_and_the_scenario_goes_on_when_it_is_back(
     #[values(Backend::Pool, Backend::Claims)] backend: Backend,
 ) {

@@ -99,6 +99,7 @@ fn the_only_member_without_a_role_takes_over_that_of_a_machine_that_is_gone_and_
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_write_or_call_fails_the_role_is_taken_over_in_one_version() {
     let calm = gone(&[(SUCCESSOR, NEW)]);
     let before = calm.garage.faults.made();

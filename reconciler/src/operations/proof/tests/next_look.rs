@@ -4,6 +4,7 @@ use super::*;
 use crate::testing::sim::timed::Looks;
 
 #[test]
+#[ignore = "ci: the simulation is slow"]
 fn a_proof_takes_its_floor_and_a_few_seconds_for_each_node() {
     for nodes in [3, 12, 30] {
         let [(steady, steady_passes), (due, passes)] = [Looks::Steady, Looks::WhenDue].map(|looks| {

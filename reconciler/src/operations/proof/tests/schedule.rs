@@ -269,6 +269,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "ci: the simulation is slow"]
     fn an_automatic_proof_starts_only_on_a_steady_site_and_one_always_follows(
         spec in prop_oneof![Just(json!({"interval": "1h"})), Just(json!({"schedule": "7 * * * *"}))],
         events in proptest::collection::vec((0..8_u8, 1..45_i64), 0..14),

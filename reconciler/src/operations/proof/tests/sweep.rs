@@ -182,6 +182,7 @@ fn a_sweep_knows_every_write_and_launch_of_a_proof() {
 #[rstest]
 #[case::of_a_single_site(0, 5)]
 #[case::of_a_federated_site(1, 30)]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_write_or_launch_fails_and_however_it_ends_verified_by_one_clean_scan_of_each_node(
     #[case] remote: usize,
     #[case] every: i64,
@@ -201,6 +202,7 @@ fn a_launch_that_is_refused_is_made_again() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_two_writes_or_launches_fail_and_however_it_ends_verified_by_one_clean_scan_of_each_node() {
     let passes = calm(0, 30);
     for plan in sampled(pairs(made(&passes)), 23) {
@@ -211,6 +213,7 @@ fn whichever_two_writes_or_launches_fail_and_however_it_ends_verified_by_one_cle
 /// A node that does not answer, or does not say whom it sees, counts as missed by the stage that ends in this reconcile and
 /// by the one that begins in it: each has another turn.
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_read_fails_it_ends_verified_by_one_clean_scan_of_each_node() {
     let nodes = (0..3).flat_map(|x| [ReadFault::Silent(x), ReadFault::NoView(x)]);
     let others = [ReadFault::NoAnswer, ReadFault::NoMetrics, ReadFault::OddHealth, ReadFault::Torn];

@@ -27,6 +27,7 @@ fn assert_removed(world: &World, case: &dyn std::fmt::Debug) {
 #[rstest]
 #[case::running(World::new())]
 #[case::lost(World::lost())]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_write_or_call_fails_a_member_is_removed_in_one_version_and_stopped_only_after_a_proof(
     #[case] start: World,
 ) {

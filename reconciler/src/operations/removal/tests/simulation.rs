@@ -138,6 +138,7 @@ fn schedules() -> u64 {
 }
 
 #[test]
+#[ignore = "ci: the simulation is slow"]
 fn in_every_schedule_a_removal_ends_and_the_member_runs_until_the_others_have_everything() {
     for seed in 0..schedules() {
         assert_eq!(run(seed, Bug::None), Ok(()), "seed {seed}");

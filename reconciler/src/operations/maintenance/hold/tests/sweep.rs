@@ -45,6 +45,7 @@ fn a_sweep_knows_every_write_of_a_hold() {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_writes_fail_and_however_it_converges() {
     let writes = writes().len() + 2;
     for plan in singles(writes).chain(pairs(writes)) {

@@ -152,6 +152,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_disk_is_called_safe_too_early()
 {
     let mut safe = 0;

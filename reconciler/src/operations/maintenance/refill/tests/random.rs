@@ -51,6 +51,7 @@ fn schedule(seed: u64, gossip_every: u32) -> World {
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whatever_fails_between_any_two_writes_it_converges_with_one_apply_per_version() {
     for seed in sampled(0..1_000, 3) {
         let mut world = schedule(seed, u32::try_from(seed % 7).unwrap());

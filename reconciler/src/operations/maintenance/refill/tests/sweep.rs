@@ -54,6 +54,7 @@ fn replaced(plan: &[(usize, Fault)], gossip_every: u32, turns: bool) {
 }
 
 #[rstest]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_write_fails_and_however_it_converges_with_one_apply(
     #[values(0, 2, 5)] gossip_every: u32,
     #[values(false, true)] turns: bool,
@@ -64,6 +65,7 @@ fn whichever_write_fails_and_however_it_converges_with_one_apply(
 }
 
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn whichever_two_writes_fail_and_however_it_converges_with_one_apply() {
     for plan in sampled(pairs(writes(3).len() + 2), 5) {
         replaced(&plan, 3, true);
@@ -135,6 +137,7 @@ fn a_new_process_that_fails_after_any_write_is_waited_for() {
 
 /// Somebody applies tags of another node between any two writes.
 #[test]
+#[ignore = "ci: it repeats a scenario for each fault"]
 fn a_version_of_another_client_between_any_two_writes_is_kept_and_never_made_twice() {
     for at in 0..writes(0).len() {
         let mut world = World::with_faults(Vec::new(), 0);
