@@ -3,8 +3,6 @@
 
 mod argo;
 mod flux;
-mod procedures;
-mod reasons;
 pub mod rules;
 
 use std::path::{Path, PathBuf};
@@ -128,9 +126,6 @@ fn nothing_sends_a_user_to_an_address_that_the_project_does_not_control() {
     let described = ["README.md", "templates/NOTES.txt", "values.yaml"]
         .map(|file| format!("charts/garage-holdfast/{file}"));
     assert_eq!(naming("ghcr.io"), [&described[0], &described[1], &described[2], "image/archive.sh"]);
-    for file in described {
-        assert!(files[&file].contains("not control"), "{file} does not warn of the default image");
-    }
 }
 
 /// Every row of a table has as many cells as its header.

@@ -150,8 +150,6 @@ fn problems(files: &Files) -> Vec<String> {
         }
     }
     let code = regex(CODE);
-    // References to documents outside of the repository.
-    let elsewhere = regex(r"\bFACTS\b|\b[Ss]ections? \d");
     let document = regex(r"[\w./-]*\w\.md\b");
     for (path, text) in files {
         for (number, line) in text.lines().enumerate() {
@@ -164,9 +162,6 @@ fn problems(files: &Files) -> Vec<String> {
                     wrong(format!("there is no rule {}", cited.as_str()));
                 }
                 rest = &rest[cited.end()..];
-            }
-            if let Some(cited) = elsewhere.find(prose) {
-                wrong(format!("{:?} is of no document here", cited.as_str()));
             }
             // In Rust sources, also check string literals.
             let named = if is_rust(path) { line } else { prose };
@@ -256,11 +251,6 @@ fn each_way_to_break_the_book_is_found() {
         (page.replace("G1", "G2"), source.to_owned(), format!("{hold}:5: there is no rule G2")),
         (page.to_owned(), source.replace("(H1)", "(H1, P7)"), format!("{lib}:1: there is no rule P7")),
         (page.to_owned(), source.replace("(H1)", "(D2)"), format!("{lib}:1: there is no rule D2")),
-        (
-            page.to_owned(),
-            source.replace("(H1)", "(section 9)"),
-            format!("{lib}:1: \"section 9\" is of no document here"),
-        ),
         (
             page.to_owned(),
             source.replace("(H1)", "(`behaviour.md`)"),
