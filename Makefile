@@ -155,7 +155,7 @@ soak-benchmarks:
 	source tests/optimized.bash && cargo test "$${measured[@]}" --bench conversion --bench proof --bench serving --bench passes -- --test
 
 soak-memory:
-	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(TESTS) --test memory
+	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(TESTS) --test webhook memory::
 
 soak-rollouts:
 	tests/suite.sh rollouts pool_rollouts

@@ -1,5 +1,4 @@
 //! Runs the admission cases against the rules, without an API server.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
 

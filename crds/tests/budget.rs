@@ -1,5 +1,4 @@
 //! Checks the size of a status in etcd, with 256 storage nodes and full lists.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
 

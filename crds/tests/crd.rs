@@ -1,6 +1,5 @@
 //! Checks the generated CustomResourceDefinitions: that the API server would accept them, as far as that can be tested
 //! offline, and that `crds/yaml/` is up to date.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::path::PathBuf;
 
@@ -69,7 +68,7 @@ fn the_yaml_files_are_what_the_types_generate() {
         let stored = std::fs::read_to_string(&file).unwrap_or_default();
         assert!(
             stored == generated,
-            "{} is not what the types generate; run HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crd",
+            "{} is not what the types generate; run HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crds crd::",
             file.display()
         );
     }

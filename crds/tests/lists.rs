@@ -1,5 +1,5 @@
 //! Reads objects that other clients wrote. One unreadable object must never hide the rest.
-#![allow(clippy::unwrap_used, clippy::panic, clippy::result_large_err, missing_docs)]
+#![allow(clippy::result_large_err)]
 
 use holdfast_crds::reports::status::Phase;
 use holdfast_crds::resources::node::{Backing, GarageNode};

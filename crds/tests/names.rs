@@ -1,5 +1,4 @@
 //! Checks that the names shared with the cluster are defined only in `crds/src/names`, and that the chart uses them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 // The names are of this repository.
 #![allow(clippy::case_sensitive_file_extension_comparisons, clippy::format_push_string)]
 

@@ -1,5 +1,4 @@
 //! Checks that the generated reference and the chart's list of annotations are up to date.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use holdfast_crds::operations::requests::RemovalRequestKind;
 
@@ -10,7 +9,7 @@ fn assert_up_to_date(file: &str, generated: &str) {
     }
     assert!(
         std::fs::read_to_string(&path).unwrap() == generated,
-        "{file} is outdated: run HOLDFAST_UPDATE=1 cargo test --workspace --test reference"
+        "{file} is outdated: run HOLDFAST_UPDATE=1 cargo test --workspace --test crds reference::"
     );
 }
 

@@ -1,16 +1,14 @@
 //! Bad input: an answer or a closed connection, and the server goes on.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-
-mod common;
 
 use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use common::{Bed, CLUSTER, CONVERT, Client, NODE, cluster, update};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use crate::common::{self, Bed, CLUSTER, CONVERT, Client, NODE, cluster, update};
 
 /// How long a response or a disconnect may take on a busy machine.
 const LONG: Duration = Duration::from_secs(30);

@@ -1,15 +1,10 @@
 //! Floods of connections, handshakes and HTTP/2 frames. Existing connections are still served, memory stays bounded, and
 //! new connections are served afterwards.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common::process::{self, Process};
-use common::{CLUSTER, cluster, tcp_from, update};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::SendRequest;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -18,17 +13,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
+use crate::common::process::Process;
+use crate::common::{CLUSTER, cluster, tcp_from, update};
+
 const MEBIBYTE: u64 = 1 << 20;
 /// A write that blocks for this long counts as backpressure.
 const HELD_BACK: Duration = Duration::from_secs(1);
 /// The streams that a connection may have open at once.
 const STREAMS: u32 = 250;
-
-#[test]
-#[ignore = "helper: the server of the other tests, which start it themselves"]
-fn serves_for_the_other_tests() {
-    process::serve();
-}
 
 /// A client that does nothing but ask, over one connection.
 struct Good(SendRequest<Full<Bytes>>);

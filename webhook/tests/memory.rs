@@ -1,27 +1,19 @@
 //! Memory of a server process: flat over a run of conversions and reviews, and bounded by the budgets, whatever is sent.
 //!
 //! `HOLDFAST_MEMORY_SECONDS` sets the length of the run: 12 in `make test`, 3600 for an hour.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-
-mod common;
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common::process::{self, Process};
-use common::{CLUSTER, CONVERT, cluster, update};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-const MEBIBYTE: u64 = 1 << 20;
+use crate::common::process::Process;
+use crate::common::{CLUSTER, CONVERT, cluster, update};
 
-#[test]
-#[ignore = "helper: the server of the other tests, which start it themselves"]
-fn serves_for_the_other_tests() {
-    process::serve();
-}
+const MEBIBYTE: u64 = 1 << 20;
 
 fn list(objects: usize, desired: &str) -> Bytes {
     let mut object = cluster(json!({"note": "x".repeat(800)}));

@@ -1,12 +1,10 @@
 //! What a client of the webhook server sees in normal operation, and during startup and shutdown.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-
-mod common;
 
 use std::time::Duration;
 
-use common::{Bed, CLUSTER, CONVERT, Client, HOLD, NODE, certificate, cluster, members, review, update};
 use serde_json::{Value, json};
+
+use crate::common::{self, Bed, CLUSTER, CONVERT, Client, HOLD, NODE, certificate, cluster, members, review, update};
 
 fn to_bytes(value: &Value) -> bytes::Bytes {
     value.to_string().into()

@@ -1,13 +1,9 @@
 //! Slow or numerous clients. Each is disconnected at its limit and releases its resources, while valid requests still
 //! succeed.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
-
-mod common;
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common::{Bed, CLUSTER, CONVERT, Client, cluster, update};
 use holdfast_webhook::Config;
 use http_body_util::Full;
 use hyper::client::conn::{http1, http2};
@@ -17,6 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
+
+use crate::common::{Bed, CLUSTER, CONVERT, Client, cluster, update};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MOMENT: Duration = Duration::from_millis(300);

@@ -2,7 +2,7 @@
 //!
 //! `crds/yaml/` is generated from this module, and a test fails when it is out of date. The files are stored in the chart,
 //! which must be self-contained because Flux, zip downloads and Windows drop symbolic links. Regenerate them with
-//! `HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crd`.
+//! `HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crds crd::`.
 
 use k8s_openapi::ByteString;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{

@@ -1,5 +1,5 @@
 //! The API reference of the manual, generated from the code (`HOLDFAST_UPDATE=1 cargo test --locked --workspace
-//! --test reference` writes it).
+//! --test crds reference::` writes it).
 
 use std::fmt::Write as _;
 

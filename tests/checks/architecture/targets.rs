@@ -1,17 +1,15 @@
-//! Checks that every check and suite is built. Cargo does not discover them, so an undeclared file would be ignored silently.
+//! Checks that every file of tests is built. Cargo does not discover them, so an undeclared file would be ignored silently.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use syn::{Expr, ExprLit, Item, ItemMod, Lit};
 
-/// The name and root file of each test target of this package.
-fn test_targets() -> Vec<(String, PathBuf)> {
+/// The root file of each test target of the workspace.
+fn test_targets() -> Vec<PathBuf> {
     let metadata = super::metadata();
-    let package =
-        metadata["packages"].as_array().unwrap().iter().find(|p| p["name"] == env!("CARGO_PKG_NAME"));
-    let targets = package.unwrap()["targets"].as_array().unwrap().iter().filter(|t| t["kind"][0] == "test");
-    targets.map(|t| (t["name"].as_str().unwrap().into(), t["src_path"].as_str().unwrap().into())).collect()
+    let targets = metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
+    targets.filter(|t| t["kind"][0] == "test").map(|t| t["src_path"].as_str().unwrap().into()).collect()
 }
 
 fn path_attribute(module: &ItemMod) -> Option<String> {
@@ -41,11 +39,11 @@ fn module_files(file: &Path, folder: &Path, out: &mut BTreeSet<PathBuf>) {
 #[test]
 fn every_file_of_a_check_or_a_suite_belongs_to_a_test_target() {
     let mut built = BTreeSet::new();
-    for (_, root) in test_targets() {
+    for root in test_targets() {
         module_files(&root, root.parent().unwrap(), &mut built);
     }
     let mut files = Vec::new();
-    for folder in ["checks", "suites"] {
+    for folder in ["checks", "suites", "../crds/tests", "../webhook/tests"] {
         super::rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files);
     }
     assert!(files.len() > 50);
