@@ -20,7 +20,7 @@ touch "$logs/failed" "$logs/times" "$logs/empty.log"
 # A fixed seed makes failures reproducible. Plain `cargo test` and the fuzz targets explore new cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 unset HOLDFAST_SKIP_MISSING_TOOLS HOLDFAST_SUITE HOLDFAST_CHEAP_ARGON2
-tests=(cargo test --locked --workspace --tests --no-fail-fast)
+tests=(cargo test --locked --no-fail-fast)
 
 # Suites mostly wait. A machine with two cores can serve four clusters, and .ci/run, which has the machine to itself, asks for that.
 places=${HOLDFAST_CLUSTERS:-2}
@@ -48,10 +48,11 @@ prepare() { # prepare NAME COMMAND...: a step without which the rest cannot run.
 count() { cat "$logs"/*.log | grep -oE '^test result: .*' | grep -oE "[0-9]+ $1" | awk '{n += $1} END {print n + 0}'; }
 
 # Sets `suites` to their program, and `waiting` to the names of those that have tests of this tier.
-build_tests() {
+build_tests() { # build_tests PROGRAM-OF-THE-SUITES CARGO-TARGET...
+  local program=$1; shift
   cargo build --quiet --locked --workspace --bins || return
-  "${tests[@]}" --no-run --message-format=json-render-diagnostics >"$logs/built.json" || return
-  suites=$(sed -nE 's|.*"name":"suites".*"executable":"([^"]+)".*|\1|p' "$logs/built.json")
+  "${tests[@]}" --workspace "$@" --no-run --message-format=json-render-diagnostics >"$logs/built.json" || return
+  suites=$(sed -nE 's|.*"name":"'"$program"'".*"executable":"([^"]+)".*|\1|p' "$logs/built.json")
   mapfile -t waiting < <("$suites" --table | awk -v tier="$tier" '$2 == tier && !seen[$1]++ { print $1 }')
   [ "${#waiting[@]}" -gt 0 ] || { echo "The program '$suites' lists no suite of this tier." >&2; return 1; }
 }
@@ -67,17 +68,17 @@ one_suite_after_the_other() {
   return "$ended"
 }
 
-# The examples in the documentation, and the tests that are marked with `#[ignore = "ci: ..."]`.
+# The examples in the documentation, the unit tests of the test environment, and the tests that are marked with `#[ignore = "ci: ..."]`.
 slow_tests() {
   local names ran ended
-  cargo test --quiet --locked --workspace --doc || return
+  "${tests[@]}" --quiet --workspace --doc || return
+  "${tests[@]}" --quiet --package holdfast-tests --lib || return
   mapfile -t names < <(grep -rhE -A3 --include='*.rs' --exclude-dir=target '^\s*#\[ignore = "ci: ' . |
     awk '/#\[ignore/ { wanted = 1 } wanted && match($0, /fn [a-z0-9_]+/) { print substr($0, RSTART + 3, RLENGTH - 3); wanted = 0 }')
   [ "${#names[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
   # The models and the checks each use about one core. The pipe carries nothing: it runs both at once, and Ctrl-C still reaches both.
-  local cargo=(cargo test --locked --workspace --no-fail-fast)
-  "${cargo[@]}" --lib --bins -- --ignored "${names[@]}" >"$logs/models" 2>&1 |
-    "${cargo[@]}" --test '*' -- --ignored "${names[@]}" >"$logs/checks" 2>&1
+  "${tests[@]}" --workspace --lib --bins -- --ignored "${names[@]}" >"$logs/models" 2>&1 |
+    "${tests[@]}" --workspace --test '*' -- --ignored "${names[@]}" >"$logs/checks" 2>&1
   ended=$?
   cat "$logs/models" "$logs/checks" | tee "$logs/slow" | grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'
   [ "$ended" = 0 ] || return "$ended"
@@ -149,13 +150,13 @@ if [ "$tier" = quick ]; then
   steps=4
   prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
   export HOLDFAST_PROGRAMS=$target/programs/demo
-  prepare 'Build the tests' build_tests
+  prepare 'Build the tests' build_tests smoke --tests
   # The site mostly waits for Garage, so it starts now. Its output is shown after that of the other tests.
   site='A site on a real API server'
   touch "$logs/$site.log"
   { timed "$site" one_suite_after_the_other || true; } >>"$logs/$site.log" 2>&1 &
   job=$!
-  step 'Unit and property tests, and the checks of the repository' "${tests[@]}" --quiet
+  step 'Unit and property tests, and the checks of the repository' "${tests[@]}" --quiet --workspace --tests
   heading "$site"
   tail --lines=+1 --follow --pid="$job" "$logs/$site.log"
   wait "$job" || echo "$site" >>"$logs/failed"
@@ -178,7 +179,7 @@ tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
 export HOLDFAST_CHEAP_ARGON2=1
 prepare 'Get the pinned programs' programs
 if runs lint; then step 'Formatting, dependencies and lints' lint; fi
-[ "$only" = lint ] || prepare 'Build the programs and the tests' build_tests
+[ "$only" = lint ] || prepare 'Build the programs and the tests' build_tests suites --lib --bins --test '*'
 if runs unit; then step 'Slow tests, and checks that need further tools' slow_tests; fi
 if runs cluster; then heading 'Cluster suites'; cluster_suites; fi
 finish

@@ -61,6 +61,9 @@ fn never_run(files: &Files, soak: &str, bench: &str) -> Vec<String> {
         if tiers.is_empty() || !run_by(commands).contains(suite.as_str()) {
             found.push(format!("make {goal} does not run the suite {suite}"));
         }
+        if tiers.contains("Quick") && suite != "smoke" {
+            found.push(format!("make test does not run the suite {suite}"));
+        }
     }
     let ignored =
         regex(r#"#\[(?:cfg_attr\(.*)?ignore\b(?: = "(\w+): )?[^\n]*\n(?:\s*#\[.*\n)*\s*(?:async )?fn (\w+)"#);
@@ -122,4 +125,14 @@ fn a_test_that_no_tier_runs_is_found() {
     ] {
         assert_eq!(found(attribute, soak), ["no tier runs slow in crds/src/lib.rs"], "{attribute}");
     }
+}
+
+#[test]
+fn a_test_of_the_first_tier_in_another_suite_than_smoke_is_found() {
+    let files = [
+        ("tests/suites/main.rs", r#"("disks", disks::suite()),"#),
+        ("tests/suites/disks.rs", "pub fn suite() -> Suite {\n    test!(Quick, a_disk_dies)\n}\n"),
+    ];
+    let files = files.map(|(path, text)| (path.to_owned(), text.to_owned())).into();
+    assert_eq!(never_run(&files, "tests/suite.sh disks\n", ""), ["make test does not run the suite disks"]);
 }

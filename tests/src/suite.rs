@@ -17,6 +17,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::ValueEnum as _;
 use libtest_mimic::{Arguments, Failed, Trial};
 use tokio::runtime::Runtime;
 use tokio::sync::OnceCell;
@@ -40,7 +41,7 @@ const LONG_LIMIT: Duration = Duration::from_secs(3600);
 /// The first command that runs a test. The soak also runs the tests of the two tiers before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Tier {
-    /// `make test`. It needs no root, and runs on any supported Kubernetes and Garage.
+    /// `make test`. Only the suite `smoke` has this tier. It needs no root, and runs on any supported Kubernetes and Garage.
     Quick,
     /// `make ci`.
     Ci,
@@ -150,6 +151,38 @@ impl Suite {
             Kind::Standalone(tests) => {
                 run_standalone(suite, only(tests, &names), &with_threads(arguments, 2))
             }
+        }
+    }
+}
+
+/// The `main` of a program with these suites. It runs one of them, because each needs namespaces of its own.
+///
+/// `HOLDFAST_SUITE` names the suite, and `HOLDFAST_TIER` limits it to one tier. The arguments are those of any Rust test. Without
+/// a suite it runs nothing, so a plain `cargo test` starts no cluster. `--table` prints the suite, tier and name of every test.
+pub fn main(suites: Vec<(&str, Suite)>) -> ExitCode {
+    if std::env::args().nth(1).as_deref() == Some("--table") {
+        for (name, suite) in suites {
+            for (tier, test) in suite.tests() {
+                println!("{name} {} {test}", format!("{tier:?}").to_lowercase());
+            }
+        }
+        return ExitCode::SUCCESS;
+    }
+    let set = |variable| std::env::var(variable).ok().filter(|value| !value.is_empty());
+    let Some(name) = set("HOLDFAST_SUITE") else {
+        eprintln!("The cluster suites run only on request: see `make test` and `make suite`.");
+        return ExitCode::SUCCESS;
+    };
+    let known: Vec<&str> = suites.iter().map(|(name, _)| *name).collect();
+    let Some((_, suite)) = suites.into_iter().find(|(known, _)| *known == name) else {
+        eprintln!("There is no suite {name:?}. Choose one of: {}.", known.join(", "));
+        return ExitCode::FAILURE;
+    };
+    match set("HOLDFAST_TIER").map(|tier| Tier::from_str(&tier, true)).transpose() {
+        Ok(tier) => suite.run(&name, tier),
+        Err(error) => {
+            eprintln!("{error}. The tiers are quick, ci, soak and bench.");
+            ExitCode::FAILURE
         }
     }
 }

@@ -1,7 +1,4 @@
-//! The cluster suites, in one program. It runs one suite, because each needs namespaces of its own.
-//!
-//! `HOLDFAST_SUITE` names the suite, and `HOLDFAST_TIER` limits it to one tier. The arguments are those of any Rust test. Without
-//! a suite it runs nothing, so a plain `cargo test` starts no cluster. `--table` prints the suite, tier and name of every test.
+//! The cluster suites, in one program. [`suite::main`] describes how to select one.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod access;
@@ -50,8 +47,7 @@ mod writes;
 
 use std::process::ExitCode;
 
-use clap::ValueEnum as _;
-use holdfast_tests::suite::{Suite, Tier};
+use holdfast_tests::suite::{self, Suite};
 
 /// `make ci` starts them in this order. Those that count as two clusters come first, so that no place stays free while they wait for
 /// a second one. The longest follow, so that none runs alone at the end.
@@ -110,32 +106,5 @@ fn suites() -> Vec<(&'static str, Suite)> {
 }
 
 fn main() -> ExitCode {
-    if let Some(code) = standalone::command() {
-        return code;
-    }
-    if std::env::args().nth(1).as_deref() == Some("--table") {
-        for (name, suite) in suites() {
-            for (tier, test) in suite.tests() {
-                println!("{name} {} {test}", tier.to_possible_value().unwrap().get_name());
-            }
-        }
-        return ExitCode::SUCCESS;
-    }
-    let set = |variable| std::env::var(variable).ok().filter(|value| !value.is_empty());
-    let Some(name) = set("HOLDFAST_SUITE") else {
-        eprintln!("The cluster suites run only on request: see `make test` and `make suite`.");
-        return ExitCode::SUCCESS;
-    };
-    let Some((_, suite)) = suites().into_iter().find(|(known, _)| *known == name) else {
-        let known: Vec<&str> = suites().iter().map(|(name, _)| *name).collect();
-        eprintln!("There is no suite {name:?}. Choose one of: {}.", known.join(", "));
-        return ExitCode::FAILURE;
-    };
-    match set("HOLDFAST_TIER").map(|tier| Tier::from_str(&tier, true)).transpose() {
-        Ok(tier) => suite.run(&name, tier),
-        Err(error) => {
-            eprintln!("{error}. The tiers are quick, ci, soak and bench.");
-            ExitCode::FAILURE
-        }
-    }
+    standalone::command().unwrap_or_else(|| suite::main(suites()))
 }
