@@ -73,8 +73,8 @@ slow_tests() {
   local names ran ended
   "${tests[@]}" --quiet --workspace --doc || return
   "${tests[@]}" --quiet --package holdfast-tests --lib || return
-  mapfile -t names < <(grep -rhE -A3 --include='*.rs' --exclude-dir=target '^\s*#\[ignore = "ci: ' . |
-    awk '/#\[ignore/ { wanted = 1 } wanted && match($0, /fn [a-z0-9_]+/) { print substr($0, RSTART + 3, RLENGTH - 3); wanted = 0 }')
+  mapfile -t names < <(grep -rhE --include='*.rs' --exclude-dir=target '^\s*(#\[ignore = "ci: |(pub )?(async )?fn )' . |
+    awk '$1 == "#[ignore" { wanted = 1; next } wanted { sub(/^[^(]*fn /, ""); sub(/[(<].*/, ""); print; wanted = 0 }')
   [ "${#names[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
   # The models and the checks each use about one core. The pipe carries nothing: it runs both at once, and Ctrl-C still reaches both.
   "${tests[@]}" --workspace --lib --bins -- --ignored "${names[@]}" >"$logs/models" 2>&1 |

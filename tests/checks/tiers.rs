@@ -66,7 +66,7 @@ fn never_run(files: &Files, soak: &str, bench: &str) -> Vec<String> {
         }
     }
     let ignored =
-        regex(r#"#\[(?:cfg_attr\(.*)?ignore\b(?: = "(\w+): )?[^\n]*\n(?:\s*#\[.*\n)*\s*(?:async )?fn (\w+)"#);
+        regex(r#"#\[(?:cfg_attr\(.*)?ignore\b(?: = "(\w+): )?(?:.*\n)+?\s*(?:pub )?(?:async )?fn (\w+)"#);
     for (path, source) in
         files.iter().filter(|(path, source)| path.contains(".rs") && source.contains("ignore"))
     {
@@ -119,6 +119,7 @@ fn a_test_that_no_tier_runs_is_found() {
     }
     for attribute in [
         "#[ignore]",
+        "#[ignore]\n// A comment.\n#[case(\n    1\n)]",
         "#[ignore = \"it is slow\"]",
         "#[ignore = \"soak: it is slow\"]",
         "#[ignore = \"helper: a server\"]",
