@@ -147,7 +147,7 @@ finish() {
 if [ "$tier" = quick ]; then
   echo "On two cores, this takes about 28 minutes in a new clone, and about 10 once everything is built."
   tests/needs.sh demo || exit
-  steps=4
+  steps=5
   prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
   export HOLDFAST_PROGRAMS=$target/programs/demo
   prepare 'Build the tests' build_tests smoke --tests
@@ -156,7 +156,14 @@ if [ "$tier" = quick ]; then
   touch "$logs/$site.log"
   { timed "$site" one_suite_after_the_other || true; } >>"$logs/$site.log" 2>&1 &
   job=$!
-  step 'Unit and property tests, and the checks of the repository' "${tests[@]}" --quiet --workspace --tests
+  # These also wait much of their time. The first pipe carries nothing: it runs both commands at once, and Ctrl-C still reaches both.
+  checks='Checks of the repository, and the webhook server' waiters=(holdfast-tests holdfast-webhook)
+  units='Unit and property tests'
+  heading "$units"
+  timed "$checks" "${tests[@]}" --quiet --tests "${waiters[@]/#/--package=}" >"$logs/$checks.log" 2>&1 |
+    timed "$units" "${tests[@]}" --quiet --tests --workspace "${waiters[@]/#/--exclude=}" 2>&1 | tee "$logs/$units.log"
+  heading "$checks"
+  cat "$logs/$checks.log"
   heading "$site"
   tail --lines=+1 --follow --pid="$job" "$logs/$site.log"
   wait "$job" || echo "$site" >>"$logs/failed"

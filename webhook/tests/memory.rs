@@ -61,15 +61,14 @@ async fn load(process: &Process, until: Instant) -> usize {
 async fn memory_is_flat_over_a_run_of_conversions_and_reviews() {
     let seconds = std::env::var("HOLDFAST_MEMORY_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or(12);
     let process = Process::start();
-    let begun = Instant::now();
-    let (early, late) = (begun + Duration::from_secs(seconds) / 3, begun + Duration::from_secs(seconds));
+    let third = Duration::from_secs(seconds) / 3;
     let two = async |until| {
         let (one, other) = tokio::join!(load(&process, until), load(&process, until));
         one + other
     };
-    let first = two(early).await;
+    let first = two(Instant::now() + third).await;
     let before = process.memory("VmRSS:");
-    let rounds = two(late).await;
+    let rounds = two(Instant::now() + 2 * third).await;
     let after = process.memory("VmRSS:");
     println!("{first} and {rounds} rounds: {before} and {after} bytes resident");
     assert!(first > 0 && rounds > 0, "nothing was asked");
