@@ -24,7 +24,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::Agent;
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
+use crate::site::Member;
 
 /// Garage's own default, and the schema's.
 const REGION: &str = "garage";
@@ -142,7 +144,7 @@ impl Store {
 
     /// Garage acknowledges a bucket and a permission that a quorum has. The others refuse the key until they have them too.
     async fn wait_known(&self, endpoint: SocketAddr) -> Result<()> {
-        let deadline = Instant::now() + REQUEST_WITHIN;
+        let deadline = Deadline::new(REQUEST_WITHIN, Duration::from_millis(100));
         loop {
             let url = self.bucket(endpoint)?.list_objects_v2(Some(&self.credentials)).sign(SIGNATURE_VALID);
             // The scenario may have stopped an endpoint on purpose.
@@ -150,10 +152,7 @@ impl Store {
             if !answer.status().is_client_error() {
                 return Ok(());
             }
-            if Instant::now() > deadline {
-                return Err(Error::other(format!("{} at {endpoint}: {}", self.name, answer.status())));
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            deadline.pause(format!("{} at {endpoint}: {}", self.name, answer.status())).await?;
         }
     }
 
@@ -188,6 +187,11 @@ impl Store {
     /// Changes the endpoints: Pods come back with other addresses.
     pub fn set_endpoints(&self, endpoints: &[SocketAddr]) {
         *lock(&self.endpoints) = endpoints.to_vec();
+    }
+
+    /// Sends all further requests to these members.
+    pub fn use_members<'m>(&self, members: impl IntoIterator<Item = &'m Member>) {
+        *lock(&self.endpoints) = members.into_iter().map(Member::s3).collect();
     }
 
     /// The S3 endpoints in use.

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::agent::Agent;
 use crate::bed::Bed;
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::site::Site;
 use crate::times::sleep;
@@ -51,14 +52,7 @@ impl Bed {
     /// Waits until every replica itself answers that it is ready. After an outage of the API server, the status of a Pod and the
     /// endpoints of the webhooks may still be those from before.
     pub async fn wait_serving(&self, within: Duration) -> Result<()> {
-        let deadline = Instant::now() + within;
-        while let Err(error) = self.all_serve().await {
-            if Instant::now() > deadline {
-                return Err(error);
-            }
-            sleep(Duration::from_secs(1)).await;
-        }
-        Ok(())
+        Deadline::new(within, Duration::from_secs(1)).retry("every replica serves", || self.all_serve()).await
     }
 
     async fn all_serve(&self) -> Result<()> {

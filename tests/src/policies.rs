@@ -11,12 +11,11 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
 use crate::bed::Bed;
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
-use crate::times::sleep;
 
 /// The name of the webhook configuration, of the container that it injects, and of the pull secret that it adds.
 pub const INJECTED: &str = "injected";
@@ -102,12 +101,9 @@ pub async fn set_quota(bed: &Bed, namespace: &str, hard: &Value) -> Result<()> {
 }
 
 async fn until<F: Future<Output = Result<bool>>>(what: &str, applies: impl Fn() -> F) -> Result<()> {
-    let deadline = Instant::now() + WITHIN;
+    let deadline = Deadline::new(WITHIN, Duration::from_millis(200));
     while !applies().await? {
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("{what} does not apply after {WITHIN:?}")));
-        }
-        sleep(Duration::from_millis(200)).await;
+        deadline.pause(format!("{what} does not apply")).await?;
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::bed::assets;
 use crate::chart::built;
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::mock_cluster::free_port;
 
@@ -151,7 +152,7 @@ impl Prometheus {
     /// # Errors
     /// They are not evaluated in time.
     pub async fn rules(&self) -> Result<Vec<Value>> {
-        let begun = Instant::now();
+        let deadline = Deadline::new(WITHIN, Duration::from_millis(200));
         loop {
             let data = self.get("rules", &[]).await?;
             let groups = data["groups"].as_array().into_iter().flatten();
@@ -160,10 +161,7 @@ impl Prometheus {
             if rules.iter().all(|rule| rule["health"] != "unknown") {
                 return Ok(rules);
             }
-            if begun.elapsed() > WITHIN {
-                return Err(Error::other(format!("not every rule was evaluated: {data}")));
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            deadline.pause(format!("not every rule was evaluated: {data}")).await?;
         }
     }
 

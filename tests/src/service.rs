@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use crate::bed::Bed;
 use crate::claims;
+use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::site::{POLL_INTERVAL, Site, condition};
-use crate::times::sleep;
 
 /// Requests a proof.
 pub const VERIFY: &str = "garage.rajsingh.info/verify-redundancy";
@@ -86,16 +85,13 @@ impl Site {
         wanted: [u32; 2],
         within: Duration,
     ) -> Result<()> {
-        let deadline = Instant::now() + within;
+        let deadline = Deadline::new(within, POLL_INTERVAL);
         loop {
             let seen = self.resync_settings(bed, node).await;
             if seen.as_ref().is_ok_and(|seen| *seen == wanted) {
                 return Ok(());
             }
-            if Instant::now() > deadline {
-                return Err(Error::other(format!("{wanted:?} was not set: {seen:?}")));
-            }
-            sleep(POLL_INTERVAL).await;
+            deadline.pause(format!("{wanted:?} was not set: {seen:?}")).await?;
         }
     }
 

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 
 use crate::bed::{Bed, wait};
 use crate::claims;
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::Store;
-use crate::times::sleep;
 
 const MIB: u64 = 1 << 20;
 /// Long enough for a machine that runs other suites too.
@@ -233,16 +233,10 @@ impl Site {
 
     /// The same with a custom timeout.
     pub async fn wait_up_within(&self, bed: &Bed, within: Duration) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + within;
+        let deadline = Deadline::new(within, POLL_INTERVAL);
         self.wait_condition(bed, "NodeLocalPoolsReady", "True", within).await?;
         // The condition reflects one Garage process. The others may lag behind.
-        while let Err(unlike) = self.all_healthy(bed).await {
-            if tokio::time::Instant::now() > deadline {
-                return Err(unlike);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        deadline.retry("every member is healthy", || self.all_healthy(bed)).await
     }
 
     async fn all_healthy(&self, bed: &Bed) -> Result<()> {
@@ -429,6 +423,14 @@ pub fn garage_image(version: &str) -> String {
 pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
     let conditions = object["status"]["conditions"].as_array();
     conditions.and_then(|all| all.iter().find(|condition| condition["type"] == kind)).unwrap_or(&Value::Null)
+}
+
+/// A Secret with these entries as text.
+pub fn secret(namespace: &str, name: &str, entries: Value) -> Value {
+    let mut secret =
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}});
+    secret["stringData"] = entries;
+    secret
 }
 
 /// Several documents in one YAML text.

@@ -21,6 +21,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::bed::{self, Bed, Component, Disks, wait};
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::{Load, Pace};
 use crate::operator::NAMESPACE;
@@ -325,9 +326,9 @@ impl Soak {
             })
             .await?;
         // A node that has just come back may take half a minute until it serves others' tables again.
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(2));
         while let Err(error) = self.end_unfinished_uploads().await {
-            pause(deadline, error).await?;
+            deadline.pause(error).await?;
         }
         self.site.wait(&self.bed, "FullyReplicated=True", PROOF, |object| answered(object, &token)).await?;
         self.proofs += 1;
@@ -399,7 +400,7 @@ impl Soak {
     async fn route_load(&self, without: Option<&str>) -> Result<()> {
         let members = self.site.members(&self.bed).await?;
         let members = members.iter().filter(|member| Some(member.node.as_str()) != without);
-        self.load.store().set_endpoints(&members.map(Member::s3).collect::<Vec<_>>());
+        self.load.store().use_members(members);
         Ok(())
     }
 
@@ -422,24 +423,15 @@ fn left_out(done: &BTreeMap<Disruption, u32>) -> BTreeSet<Disruption> {
     DISRUPTIONS.into_iter().filter(|disruption| !done.contains_key(disruption)).collect()
 }
 
-/// Pauses after a failed attempt, or returns its error after the deadline.
-async fn pause(deadline: Instant, error: Error) -> Result<()> {
-    if Instant::now() > deadline {
-        return Err(error);
-    }
-    sleep(Duration::from_secs(2)).await;
-    Ok(())
-}
-
 /// Kills the process that leads, and waits until another one does.
 async fn move_leader(bed: &Bed) -> Result<()> {
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(2));
     // There may be none for a moment.
     let killed = loop {
         let leads = leader(bed).await?;
         match bed.signal_leader(Signal::SIGKILL).await {
             Ok(_) => break leads,
-            Err(error) => pause(deadline, error).await?,
+            Err(error) => deadline.pause(error).await?,
         }
     };
     loop {
@@ -447,7 +439,7 @@ async fn move_leader(bed: &Bed) -> Result<()> {
         if !leads.is_empty() && leads != killed {
             return Ok(());
         }
-        pause(deadline, Error::other(format!("{killed} was killed, and nobody took over"))).await?;
+        deadline.pause(format!("{killed} was killed, and nobody took over")).await?;
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::agent::{Agent, AgentConfig, Image, ImageTable, PodInfo};
 use holdfast_tests::bed::{self, Bed, assets, wait};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::network::connect_in;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
@@ -201,10 +202,9 @@ fn ip(pod: &Pod) -> IpAddr {
 }
 
 async fn eventually(what: &str, mut check: impl FnMut() -> bool) {
-    let end = Instant::now() + SOON;
+    let deadline = Deadline::new(SOON, Duration::from_millis(50));
     while !check() {
-        assert!(Instant::now() < end, "{what} did not happen");
-        holdfast_tests::times::sleep(Duration::from_millis(50)).await;
+        deadline.pause(format!("{what} did not happen")).await.unwrap();
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, Component, Disks, wait};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::proxy::{AdminProxy, Fault};
 use holdfast_tests::site::{Member, Site};
@@ -250,12 +251,11 @@ async fn a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile(bed
     store.finish_without(&agent, "finished").await?;
     agent.set_clock(3)?;
     agent.power_on();
-    let deadline = tokio::time::Instant::now() + 2 * MINUTE;
+    let deadline = Deadline::new(2 * MINUTE, Duration::from_millis(500));
     let gone = loop {
         match store.get("finished").await {
             Err(error) => break error.to_string(),
-            Ok(_) if tokio::time::Instant::now() > deadline => panic!("the object is still there"),
-            Ok(_) => holdfast_tests::times::sleep(Duration::from_millis(500)).await,
+            Ok(_) => deadline.pause("the object is still there").await?,
         }
     };
     assert!(gone.contains("404"), "{gone}");
@@ -351,10 +351,9 @@ async fn a_disk_can_disappear_under_the_running_garage(bed: Arc<Bed>) -> TestRes
     assert_eq!(total(&members[2]).await?, Some(site.pools[0].data_size));
     bed.unmount_under(&site.namespace, &members[2], "/data/data")?;
     // Garage checks its disks every 10 s, and only the reported sizes change.
-    let deadline = tokio::time::Instant::now() + MINUTE;
+    let deadline = Deadline::new(MINUTE, Duration::from_millis(500));
     while total(&members[2]).await? == Some(site.pools[0].data_size) {
-        assert!(tokio::time::Instant::now() < deadline, "Garage still reports the disk that is gone");
-        holdfast_tests::times::sleep(Duration::from_millis(500)).await;
+        deadline.pause("Garage still reports the disk that is gone").await?;
     }
     health_now(&site, &members[0], "healthy", 3).await?;
     // A new Pod mounts it again.
@@ -465,15 +464,7 @@ async fn reconnect(bed: &Bed, site: &Site) -> TestResult {
         }
         Ok(())
     };
-    let deadline = tokio::time::Instant::now() + 5 * MINUTE;
-    loop {
-        match attempt().await {
-            Err(_) if tokio::time::Instant::now() < deadline => {
-                holdfast_tests::times::sleep(Duration::from_secs(2)).await;
-            }
-            result => return result,
-        }
-    }
+    Ok(Deadline::new(5 * MINUTE, Duration::from_secs(2)).retry("the connections", attempt).await?)
 }
 
 /// Waits until the DaemonSet has so many ready Pods that all answer.
@@ -486,7 +477,7 @@ async fn ready(bed: &Bed, site: &Site, wanted: i32) -> Result<Vec<Member>, holdf
     });
     pods_ready.await?;
     // Just after power returns, a Pod still has its old ready status and is about to get another address.
-    let deadline = tokio::time::Instant::now() + 2 * MINUTE;
+    let deadline = Deadline::new(2 * MINUTE, Duration::from_millis(200));
     loop {
         let members = site.members(bed).await?;
         let mut silent = Vec::new();
@@ -498,8 +489,7 @@ async fn ready(bed: &Bed, site: &Site, wanted: i32) -> Result<Vec<Member>, holdf
         if silent.is_empty() {
             return Ok(members);
         }
-        assert!(tokio::time::Instant::now() < deadline, "{silent:?} do not answer");
-        holdfast_tests::times::sleep(Duration::from_millis(200)).await;
+        deadline.pause(format!("{silent:?} do not answer")).await.unwrap();
     }
 }
 
@@ -526,14 +516,8 @@ async fn wait_for_error(site: &Site, member: &Member, call: &str) -> String {
 
 /// Polls until a member reports this health. Garage has no watch API.
 async fn health(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
-    let deadline = tokio::time::Instant::now() + 2 * MINUTE;
-    loop {
-        match health_now(site, member, status, up).await {
-            Ok(()) => return Ok(()),
-            Err(error) if tokio::time::Instant::now() > deadline => return Err(error),
-            Err(_) => holdfast_tests::times::sleep(Duration::from_millis(200)).await,
-        }
-    }
+    let deadline = Deadline::new(2 * MINUTE, Duration::from_millis(200));
+    Ok(deadline.retry("the health", || health_now(site, member, status, up)).await?)
 }
 
 async fn health_now(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {

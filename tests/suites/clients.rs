@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::service::{HOLD, REPLACE};
-use holdfast_tests::site::{Member, Pool, Site};
+use holdfast_tests::site::{Pool, Site};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
@@ -116,7 +117,7 @@ async fn right(store: &Store, endpoint: IpAddr) -> Result<(), String> {
 
 /// Waits until clients are sent to exactly these Nodes.
 async fn sent_to(bed: &Bed, site: &Site, nodes: &[&str]) -> TestResult {
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_millis(500));
     loop {
         let (members, now) = (site.members(bed).await?, site.endpoints(bed).await?);
         let seen: Vec<&str> = members
@@ -127,14 +128,7 @@ async fn sent_to(bed: &Bed, site: &Site, nodes: &[&str]) -> TestResult {
         if seen == nodes && now.len() == nodes.len() {
             return Ok(());
         }
-        if Instant::now() > deadline {
-            return Err(format!(
-                "clients are sent to {seen:?} ({now:?}), not to {nodes:?}\n{}",
-                bed.state().await
-            )
-            .into());
-        }
-        sleep(Duration::from_millis(500)).await;
+        deadline.pause(format!("clients are sent to {seen:?} ({now:?}), not to {nodes:?}")).await?;
     }
 }
 
@@ -195,7 +189,7 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     let roles = site.role_ids(&members[0]).await?;
     assert!(roles.contains(&new) && !roles.contains(&old) && roles.len() == 3, "{roles:?}");
     site.verify(bed, "after-the-service", STEP_TIMEOUT).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&members);
     assert_eq!(load.verify().await?, 20);
     Ok(())
 }

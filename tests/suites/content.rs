@@ -31,8 +31,7 @@ pub fn suite() -> Suite {
 async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "7s"}});
-    site.ensure_up(bed).await?;
-    Ok(Admin { bed: bed.clone(), site })
+    Admin::with_site_up(bed, site).await
 }
 
 /// Writes objects of one block each. Returns their files on each Node, in the same order.
@@ -214,6 +213,6 @@ async fn the_last_intact_copy_is_passed_on_before_its_disk_is_replaced(bed: Arc<
     for copy in [&files[0][0], &files[1][0], &refilled[0]] {
         assert!(fs::read(copy)? == intact, "{}", copy.display());
     }
-    load.store().set_endpoints(&admin.site.members(&bed).await?.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&admin.site.members(&bed).await?);
     admin.read_back(&load).await
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::repairs::Launches;
 use holdfast_tests::service::{VERIFY, answered};
@@ -79,7 +80,7 @@ async fn role(Place { bed, site }: &Place, role: &str) -> Result<(), Error> {
 
 /// The three members of a site, running, and their identities.
 async fn members(Place { bed, site }: &Place) -> Result<Vec<(Member, String)>, Error> {
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     loop {
         let mut known = Vec::new();
         for member in site.members(bed).await? {
@@ -90,10 +91,7 @@ async fn members(Place { bed, site }: &Place) -> Result<Vec<(Member, String)>, E
         if known.len() == 3 {
             return Ok(known);
         }
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("{} has no three members: {known:?}", site.spec["zone"])));
-        }
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause(format!("{} has no three members: {known:?}", site.spec["zone"])).await?;
     }
 }
 
@@ -138,15 +136,14 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
     site.admin_post(first, "ConnectClusterNodes", json!(peers)).await?;
     site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
     site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, Duration::from_secs(1));
     for (site, member) in &everybody {
         loop {
             let health = site.admin_get(member, "GetClusterHealth").await?;
             if health["status"] == "healthy" && health["storageNodesUp"] == 6 {
                 break;
             }
-            assert!(Instant::now() < deadline, "{} says {health}", member.node);
-            sleep(Duration::from_secs(1)).await;
+            deadline.pause(format!("{} says {health}", member.node)).await?;
         }
     }
     let members: Vec<Member> = everybody.into_iter().map(|(_, member)| member).collect();

@@ -15,20 +15,16 @@ use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::service::REPLACE;
-use holdfast_tests::site::{POLL_INTERVAL, Site, condition};
+use holdfast_tests::site::{Site, condition};
 use holdfast_tests::suite::{Body, Suite, Test, TestResult, Tier};
-use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+use crate::steps::{Result, WITHIN, eventually};
 
-/// The deadline of each wait. It is several times what a busy machine needs.
-const WITHIN: Duration = Duration::from_secs(900);
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 
 /// The state that each test passes to the next. A failed test does not put it back.
@@ -304,21 +300,6 @@ fn is_webhook_error(line: &str) -> bool {
 
 fn api_server_log(bed: &Bed) -> std::io::Result<Vec<u8>> {
     std::fs::read(bed.logs.join("kube-apiserver.log"))
-}
-
-/// Tries until it succeeds, for what Kubernetes propagates in its own time.
-async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        match attempt().await {
-            Ok(value) => return Ok(value),
-            Err(error) if Instant::now() > deadline => {
-                return Err(format!("not within {WITHIN:?}: {what}: {error}").into());
-            }
-            Err(_) => {}
-        }
-        sleep(POLL_INTERVAL).await;
-    }
 }
 
 impl Scenario {

@@ -11,11 +11,12 @@ use holdfast_reconciler::testing::sim::garage::{ITEMS, Set};
 use holdfast_reconciler::testing::sim::{Alive, Garage, GarageVersion};
 use holdfast_tests::Error;
 use holdfast_tests::bed::{self, Bed, Disks, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Store, content};
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -180,17 +181,14 @@ impl Pair {
         let before = all(self)?;
         let key = format!("{}-{}", self.bucket, self.hashes.len());
         self.store.put(&key, content(&key, OBJECT)).await?;
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Deadline::new(Duration::from_secs(20), Duration::from_millis(200));
         loop {
             let new: Vec<String> = all(self)?.difference(&before).cloned().collect();
             if let [hash] = new.as_slice() {
                 self.hashes.push(hash.clone());
                 return Ok(());
             }
-            if Instant::now() > deadline {
-                return Err(Error::other(format!("{key} has {} new blocks, not one", new.len())));
-            }
-            sleep(Duration::from_millis(200)).await;
+            deadline.pause(format!("{key} has {} new blocks, not one", new.len())).await?;
         }
     }
 
@@ -324,7 +322,8 @@ impl Pair {
         self.model.advance(REST);
         let wanted = modelled(&self.model);
         assert!(expected(&wanted), "the model itself does something else after {events:?}: {wanted:#?}");
-        let deadline = Instant::now() + Duration::from_secs(REST.unsigned_abs()) + LATER;
+        let deadline =
+            Deadline::new(Duration::from_secs(REST.unsigned_abs()) + LATER, Duration::from_secs(2));
         let (mut since, mut last) = (None, String::new());
         loop {
             match self.real().await {
@@ -339,12 +338,9 @@ impl Pair {
                     last = format!("{other:#?}");
                 }
             }
-            if Instant::now() > deadline {
-                return Err(
-                    format!("after {events:?} the model shows {wanted:#?}, and real Garage {last}").into()
-                );
-            }
-            sleep(Duration::from_secs(2)).await;
+            deadline
+                .pause(format!("after {events:?} the model shows {wanted:#?}, and real Garage {last}"))
+                .await?;
         }
     }
 }

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Each has a block of its own. For few blocks nothing is changed, and Garage's own pace brings some hundreds while a
@@ -63,7 +62,7 @@ async fn lose_disks(bed: &Bed, site: &Site, node: &str) -> TestResult {
 /// Everything is on the new disk, and nothing is left of the refill.
 async fn assert_refill_finished(bed: &Bed, site: &Site, node: &str) -> TestResult {
     site.wait_resync_settings(bed, node, OWN, STEP_TIMEOUT).await?;
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     loop {
         let blocks = bed.disks.blocks(node, &site.pools[0].data())?.len() as u64;
         assert!(
@@ -76,11 +75,7 @@ async fn assert_refill_finished(bed: &Bed, site: &Site, node: &str) -> TestResul
         if blocks >= OBJECTS && items.iter().all(|node| node["status"]["refill"].is_null()) {
             return Ok(());
         }
-        assert!(
-            Instant::now() < deadline,
-            "{blocks} blocks of {OBJECTS}, or a refill stays on record: {nodes}"
-        );
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause(format!("{blocks} blocks of {OBJECTS}, or a refill stays on record: {nodes}")).await?;
     }
 }
 

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use holdfast_tests::bed::tools::CommandOutput;
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::{Member, Pool, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, claims, test};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(800);
 const REMOVED: &str = "MemberRemoved";
@@ -22,10 +21,9 @@ const PACE: Pace = Pace { object_size: 8_000, pause: Duration::from_secs(1), wri
 /// Repeats an expression until it is true.
 macro_rules! eventually {
     ($what:literal, $holds:expr) => {{
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(2));
         while !$holds {
-            assert!(Instant::now() < deadline, concat!("timed out waiting until ", $what));
-            sleep(Duration::from_secs(2)).await;
+            deadline.pause(concat!("timed out waiting until ", $what)).await.unwrap();
         }
     }};
 }

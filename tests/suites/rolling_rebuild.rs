@@ -8,7 +8,7 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::population::Population;
-use holdfast_tests::site::{Member, Pool, Site, condition};
+use holdfast_tests::site::{Pool, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
@@ -87,7 +87,7 @@ async fn populate(admin: &Admin, objects: usize) -> Result<Population> {
 
 async fn read_back(admin: &Admin, population: &Population) -> Result<usize> {
     let members = admin.site.members(&admin.bed).await?;
-    population.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    population.store().use_members(&members);
     Ok(population.verify().await?)
 }
 

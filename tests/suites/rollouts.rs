@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::site::{Member, Site, condition, garage_image};
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 use crate::steps::eventually;
 use tokio_util::sync::CancellationToken;
@@ -111,7 +111,7 @@ impl Client {
                 let key = format!("object-{:06}-20000", written.len() + lost.len());
                 let found = site.serving_members(&bed).await.unwrap_or_default();
                 if !found.is_empty() {
-                    store.set_endpoints(&found.iter().map(Member::s3).collect::<Vec<_>>());
+                    store.use_members(&found);
                 }
                 if let Err(error) = store.put(&key, content(&key, 20_000)).await {
                     again.push(error.to_string());
@@ -142,7 +142,7 @@ impl Client {
         assert!(lost.is_empty(), "{} writes failed twice, the first: {:?}", lost.len(), lost[0]);
         assert!(written.len() > 20, "only {} objects", written.len());
         let members = site.members(bed).await?;
-        store.set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+        store.use_members(&members);
         for key in &written {
             assert_eq!(store.get(key).await?, content(key, 20_000), "{key}");
         }
@@ -269,11 +269,10 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     take_image(&bed, &site, &new).await?;
     // The site has no `podDisruptionBudget`, so only the rollout can be the reason for a refusal.
     let eviction_is_refused = async {
-        let deadline = Instant::now() + ROLLED;
+        let deadline = Deadline::new(ROLLED, Duration::from_secs(5));
         site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", CAUGHT_UP).await?;
         while !claims::eviction_is_refused(&bed, &site, &site.garage_node(2)).await? {
-            assert!(Instant::now() < deadline, "no budget protects the members during the rollout");
-            sleep(Duration::from_secs(5)).await;
+            deadline.pause("no budget protects the members during the rollout").await?;
         }
         Ok(())
     };
@@ -414,17 +413,15 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
     .await?;
     let evicted = site.member(&bed, "kn-2").await?;
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &evicted.pod]).await?;
-    let deadline = Instant::now() + CAUGHT_UP;
+    let deadline = Deadline::new(CAUGHT_UP, Duration::from_secs(1));
     while pods(&bed, &site).await?.get("kn-2").is_none_or(|uid| *uid == evicted.uid) {
-        assert!(Instant::now() < deadline, "kn-2 does not return\n{}", bed.state().await);
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("kn-2 does not return").await?;
     }
     assert_eq!(images(&bed, &site).await?, ["kn-1", "kn-2", "kn-3"].map(|node| format!("{node} {runs}")));
     bed.disks.free("kn-3", &metadata)?;
-    let deadline = Instant::now() + CAUGHT_UP;
+    let deadline = Deadline::new(CAUGHT_UP, Duration::from_secs(1));
     while !images(&bed, &site).await?.contains(&format!("kn-1 {missing}")) {
-        assert!(Instant::now() < deadline, "nobody takes it\n{}", bed.state().await);
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("nobody takes it").await?;
     }
     // Longer than a rollout announces its next member.
     let_pass(REBOOT).await;
@@ -463,10 +460,9 @@ async fn a_machine_that_reboots_during_a_rollout_is_waited_for(bed: Arc<Bed>) ->
             .map(|(node, _)| node.clone())
             .collect()
     };
-    let deadline = Instant::now() + CAUGHT_UP;
+    let deadline = Deadline::new(CAUGHT_UP, Duration::from_secs(1));
     while renewed(&pods(&bed, &site).await?).is_empty() || pods(&bed, &site).await?.len() < 3 {
-        assert!(Instant::now() < deadline, "nobody is renewed\n{}", bed.state().await);
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("nobody is renewed").await?;
     }
     let machine = bed.agent("kn-3")?;
     machine.power_off().await;
@@ -511,7 +507,7 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
         machine.power_off().await;
         let rest: Vec<Member> =
             site.members(&bed).await?.into_iter().filter(|member| member.node != node).collect();
-        load.store().set_endpoints(&rest.iter().map(Member::s3).collect::<Vec<_>>());
+        load.store().use_members(&rest);
         let other = rest[0].node.clone();
         let before = blocks(&bed, &site, &other)?;
         load.write(20, 40_000).await?;
@@ -526,7 +522,7 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
         last = Some((node, written));
     }
     let members = site.members(&bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&members);
     load.verify().await?;
     // No proof was requested, and none ran.
     let object = site.get(&bed.client).await?.data;

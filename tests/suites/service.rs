@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, Disks, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, secrets, test};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -140,7 +140,7 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
     site.verify(&bed, "before-the-service", PROOF).await?;
 
     let rest = others(&bed, &site, "kn-3").await?;
-    load.store().set_endpoints(&rest.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&rest);
     load.run(Pace::default());
     hold(&bed, &site, "kn-3").await?;
     let held = layout(&site, &rest[0]).await?;
@@ -173,7 +173,7 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
     assert_ne!(condition(&object, "FullyReplicated")["status"], "True");
     site.verify(&bed, "after-the-service", PROOF).await?;
     let members = site.members(&bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&members);
     let objects = load.verify().await?;
     // Small objects are inline; each of the load's has one block.
     let blocks = bed.disks.blocks("kn-3", &site.pools[0].data())?.len();
@@ -206,15 +206,14 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
     // No other test writes this size: blocks of the same content would be there already.
     Load::new(Arc::new(site.store(&members, "vanishing").await?)).write(40, 41_000).await?;
     // Garage answers when two have a block, and the third gets it then.
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_millis(500));
     let new = loop {
         let now = bed.disks.blocks("kn-2", &data)?;
         let new: Vec<_> = now.into_iter().filter(|block| !before.contains(block)).collect();
         if new.len() >= 40 {
             break new;
         }
-        assert!(Instant::now() < deadline, "{} of 40 blocks came to kn-2", new.len());
-        sleep(Duration::from_millis(500)).await;
+        deadline.pause(format!("{} of 40 blocks came to kn-2", new.len())).await?;
     };
     let lost: Vec<_> = new.iter().step_by(3).collect();
     for block in &lost {
@@ -281,10 +280,9 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
     let members = site.members(&bed).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, true)?;
     // Garage notices by its pings.
-    let deadline = Instant::now() + 2 * MINUTE;
+    let deadline = Deadline::new(2 * MINUTE, Duration::from_secs(1));
     while site.admin_get(&members[0], "GetClusterHealth").await?["status"] == "healthy" {
-        assert!(Instant::now() < deadline, "the cut was not noticed");
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("the cut was not noticed").await?;
     }
     site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;
     let reported = site
@@ -307,11 +305,10 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
         assert!(message.contains(&named), "{node} ({id}) is not named: {message}");
     }
     assert!(active.is_some(), "kn-3 was touched");
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, Duration::from_secs(1));
     for member in &members {
         while site.admin_get(member, "GetClusterHealth").await?["status"] != "healthy" {
-            assert!(Instant::now() < deadline, "{} does not see the others again", member.node);
-            sleep(Duration::from_secs(1)).await;
+            deadline.pause(format!("{} does not see the others again", member.node)).await?;
         }
     }
     Ok(())
@@ -324,10 +321,9 @@ async fn a_label_that_returns_during_a_hold_is_removed_again_and_counted(bed: Ar
     hold(&bed, &site, "kn-3").await?;
     for _ in 0..3 {
         bed.kubectl(&["label", "node", "kn-3", &format!("{key}={value}")]).await?;
-        let deadline = Instant::now() + 2 * MINUTE;
+        let deadline = Deadline::new(2 * MINUTE, Duration::from_millis(500));
         while activation(&bed, "kn-3").await?.is_some() {
-            assert!(Instant::now() < deadline, "the label stayed\n{}", bed.state().await);
-            sleep(Duration::from_millis(500)).await;
+            deadline.pause("the label stayed").await?;
         }
         site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     }
@@ -380,7 +376,7 @@ async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_kil
     site.annotate(&bed, REPLACE, None).await?;
     site.verify(&bed, "after-the-sudden-death", PROOF).await?;
     let members = site.members(&bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&members);
     assert_eq!(load.verify().await?, 25);
     Ok(())
 }

@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::proxy::Fault;
 use holdfast_tests::service::{HOLD, REPLACE, VERIFY, answered};
 use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// The timeout of a proof, with short waits on a busy machine.
@@ -166,11 +166,10 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     let both = site.annotate(&bed, REPLACE, Some(&format!("{name}/{id}"))).await;
     both.expect_err("a replacement was accepted beside a hold");
 
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, Duration::from_secs(1));
     let ready = r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
     while bed.kubectl(&["get", "node", "kn-3", "-o", ready]).await?.trim() == "True" {
-        assert!(Instant::now() < deadline, "kn-3 stays Ready without power");
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("kn-3 stays Ready without power").await?;
     }
     unconfirmed(&bed, &site, "is terminating, but").await?;
     bed.kubectl(&[
@@ -272,15 +271,14 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
         assert!(claims::eviction_is_refused(&bed, &site, &first).await?);
     }
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &new.pod]).await?;
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     while site.member(&bed, "kn-3").await.is_ok_and(|member| member.uid == new.uid)
         || site
             .admin_get(&site.member(&bed, "kn-3").await.unwrap_or(new.clone()), "GetClusterHealth")
             .await
             .is_err()
     {
-        assert!(Instant::now() < deadline, "kn-3 does not come back\n{}", bed.state().await);
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("kn-3 does not come back").await?;
     }
     let history = site.admin_get(&rest[0], "GetClusterLayoutHistory").await?.to_string();
     assert!(history.contains("Draining"), "settled while a second machine was down: {history}");
@@ -319,10 +317,9 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
     let first = site.member(&bed, "kn-1").await?;
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     while site.admin_get(&first, "GetClusterHealth").await?["status"] == "healthy" {
-        assert!(Instant::now() < deadline, "kn-2 is seen up without power");
-        sleep(Duration::from_secs(1)).await;
+        deadline.pause("kn-2 is seen up without power").await?;
     }
     let layout = site.admin_get(&first, "GetClusterLayout").await?;
     let roles = layout["roles"].as_array().ok_or("no roles")?;
@@ -357,7 +354,7 @@ async fn everything_is_there_after_all_of_that(bed: Arc<Bed>) -> TestResult {
     site.verify(&bed, "after-all-of-that", PROOF).await?;
     assert_eq!(after.verify().await?, 10);
     if let Some(before) = WRITTEN.get() {
-        before.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+        before.store().use_members(&members);
         assert_eq!(before.verify().await?, 20);
     }
     // Every member has its own copy of every block. An object's content follows from its key, and Garage deduplicates blocks, so
@@ -426,7 +423,7 @@ async fn a_proof_launches_no_blocks_repair_while_every_database_is_missing(bed: 
     rename_databases(&bed, &site, "db.aside", "db.lmdb").await?;
     site.wait(&bed, "FullyReplicated=True", PROOF, |object| answered(object, token)).await?;
     assert_eq!(blocks(&bed, &site)?, files);
-    written.store().set_endpoints(&site.members(&bed).await?.iter().map(Member::s3).collect::<Vec<_>>());
+    written.store().use_members(&site.members(&bed).await?);
     assert_eq!(written.verify().await?, 20);
     Ok(())
 }

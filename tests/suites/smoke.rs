@@ -11,7 +11,7 @@ use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
-use holdfast_tests::site::{Member, Site};
+use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
@@ -108,7 +108,7 @@ async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> Te
     let identity = site.identity(bed, &member).await?;
     let mut load = Load::new(Arc::new(world.s3("photos-app", "photos").await?));
     let others = world.members.iter().filter(|other| other.node != "kn-3");
-    load.store().set_endpoints(&others.map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(others);
     load.write(OBJECTS as u64, OBJECT_SIZE).await?;
     load.run(Pace { object_size: 2_000, pause: Duration::from_millis(500), writers: 1 });
 

@@ -8,7 +8,7 @@ use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
-use holdfast_tests::site::{Member, Pool, Site, condition};
+use holdfast_tests::site::{Pool, Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
@@ -119,7 +119,7 @@ async fn members_of_both_kinds_are_restored_and_count_only_after_a_proof(bed: Ar
         assert_ne!(condition(&object, "FullyReplicated")["status"], "True");
         admin.prove().await?;
         let members = admin.site.members(&bed).await?;
-        load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+        load.store().use_members(&members);
         admin.read_back(load).await?;
     }
     let blocks = bed.disks.blocks("kn-2", &claims::path(FIRST, "data"))?;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
 use holdfast_tests::claims;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::plugin::Running;
 use holdfast_tests::site::{POLL_INTERVAL, Site};
 use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -19,17 +19,7 @@ pub const WITHIN: Duration = Duration::from_secs(900);
 
 /// Tries until it succeeds, for what Kubernetes propagates in its own time.
 pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        match attempt().await {
-            Ok(value) => return Ok(value),
-            Err(error) if Instant::now() > deadline => {
-                return Err(format!("not within {WITHIN:?}: {what}: {error}").into());
-            }
-            Err(_) => {}
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    Ok(Deadline::new(WITHIN, POLL_INTERVAL).retry(what, attempt).await?)
 }
 
 /// An administrator of one site.
@@ -39,6 +29,12 @@ pub struct Admin {
 }
 
 impl Admin {
+    /// Starts the site, unless an earlier test has done so.
+    pub async fn with_site_up(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+        site.ensure_up(bed).await?;
+        Ok(Self { bed: bed.clone(), site })
+    }
+
     /// Runs `kubectl holdfast VERB SITE ARGUMENTS`, expects an exit code, and returns all that it printed.
     pub async fn run(&self, words: &str, code: i32) -> Result<String> {
         let mut args: Vec<&str> = words.split(' ').collect();
@@ -217,6 +213,12 @@ impl Admin {
             if members.len() == before.len() { Ok(()) } else { Err(format!("{members:?}").into()) }
         })
         .await
+    }
+
+    /// Reads every object through the current members, whose addresses may have changed.
+    pub async fn read_back_from_members(&self, load: &Load) -> Result<()> {
+        load.store().use_members(&self.site.members(&self.bed).await?);
+        self.read_back(load).await
     }
 
     pub async fn read_back(&self, load: &Load) -> Result<()> {

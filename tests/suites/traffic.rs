@@ -1,13 +1,14 @@
 //! A proof under constant client traffic completes, but not before the missing data is restored.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, Disks, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace, content};
 use holdfast_tests::site::{POLL_INTERVAL, Pool, Site};
 use holdfast_tests::suite::{Suite, TestResult};
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use serde_json::json;
 
@@ -73,14 +74,11 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
     for synced in [false, true] {
         let key = format!("synced-{synced}");
         let once_it_knows = async {
-            let deadline = Instant::now() + PROOF;
+            let deadline = Deadline::new(PROOF, POLL_INTERVAL);
             while let Err(unknown) =
                 site.admin_get(stale, &format!("InspectObject?bucketId={bucket}&key={key}")).await
             {
-                if Instant::now() > deadline {
-                    return Err(unknown);
-                }
-                sleep(POLL_INTERVAL).await;
+                deadline.pause(unknown).await?;
             }
             if synced { bed.network.set_pod_link(&stale.uid, false) } else { keep_apart(true) }
         };

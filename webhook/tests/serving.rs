@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::common::{self, Bed, CLUSTER, CONVERT, Client, HOLD, NODE, certificate, cluster, members, review, update};
+use crate::common::{
+    self, Bed, CLUSTER, CONVERT, Client, HOLD, NODE, certificate, cluster, members, review, update,
+};
 
 fn to_bytes(value: &Value) -> bytes::Bytes {
     value.to_string().into()

@@ -8,7 +8,8 @@ use syn::{Expr, ExprLit, Item, ItemMod, Lit};
 /// The root file of each test target of the workspace.
 fn test_targets() -> Vec<PathBuf> {
     let metadata = super::metadata();
-    let targets = metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
+    let targets =
+        metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
     targets.filter(|t| t["kind"][0] == "test").map(|t| t["src_path"].as_str().unwrap().into()).collect()
 }
 

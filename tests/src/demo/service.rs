@@ -61,7 +61,7 @@ pub async fn replace_disk(
         .first()
         .and_then(Member::garage_node)
         .ok_or_else(|| Error::other(format!("no member runs on {NODE}")))?;
-    load.store().set_endpoints(&others.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&others);
     load.run(Pace::default());
     let words = ["replace-disk", "-n", &site.namespace, &site.name, member, "--yes", "--timeout", limit];
     show.command(&format!("kubectl holdfast {}", words.join(" ")));
@@ -76,7 +76,7 @@ pub async fn replace_disk(
     }
     show.done(&format!("clients made {} writes meanwhile, and no request failed", report.written));
     let members = site.members(bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&members);
     Ok(())
 }
 

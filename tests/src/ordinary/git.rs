@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::plan::{Shape, Trait};
 use super::world::{POOL, SITE, World};
 use crate::error::Result;
-use crate::site::Site;
+use crate::site::{Site, secret};
 
 const APPLY: &str = "kubectl apply --server-side --force-conflicts --field-manager=kustomize-controller";
 const GROUP: &str = "garage.rajsingh.info";
@@ -33,10 +33,6 @@ pub(super) fn namespace_of(site: &Site, app: &str) -> String {
 
 fn object(kind: &str, namespace: &str, name: &str, spec: &Value) -> Value {
     json!({"apiVersion": format!("{GROUP}/v1beta1"), "kind": kind, "metadata": {"name": name, "namespace": namespace}, "spec": spec})
-}
-
-fn secret(namespace: &str, name: &str, data: &Value) -> Value {
-    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}, "stringData": data})
 }
 
 fn volumes(site: &Site) -> Value {
@@ -104,10 +100,10 @@ impl Manifests {
         let mut all: Vec<Value> = [namespace, &shop]
             .map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}))
             .into();
-        all.push(secret(namespace, &site.secret(), &json!({"admin-token": site.token})));
+        all.push(secret(namespace, &site.secret(), json!({"admin-token": site.token})));
         let login =
             json!({"access-key-id": format!("GK{}", "5a".repeat(12)), "secret-access-key": "7c".repeat(32)});
-        all.push(secret(&shop, "login", &login));
+        all.push(secret(&shop, "login", login));
         let from = [BUCKET, KEY].map(|kind| json!({"kind": kind, "namespace": shop}));
         all.push(object(
             GRANT,

@@ -19,6 +19,7 @@ use super::invariants::Recorder;
 use super::plan::{Pick, Plan, Shape, Trait};
 use super::provisioner::Provisioner;
 use crate::bed::{self, Bed, assets};
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::Load;
 use crate::operator::NAMESPACE;
@@ -562,13 +563,8 @@ kubectl get nodes {nodes} -o json | jq '.items[] |= (.spec.unschedulable = false
 
     /// Unlike [`Self::retry`], this goes on after a fault.
     async fn retry_anyway(&self, script: &str) -> Result<()> {
-        let deadline = Instant::now() + SET_UP_WITHIN;
-        loop {
-            match self.bed.shell(script).await {
-                Err(_) if Instant::now() < deadline => sleep(Duration::from_secs(3)).await,
-                result => return result.map(drop),
-            }
-        }
+        let deadline = Deadline::new(SET_UP_WITHIN, Duration::from_secs(3));
+        deadline.retry("a script", || self.bed.shell(script)).await.map(drop)
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::load::{Store, content};
-use holdfast_tests::site::{Member, Site, condition};
+use holdfast_tests::site::{Site, condition};
 use holdfast_tests::times::let_pass;
 use serde_json::{Value, json};
 use tokio::sync::{OnceCell, RwLock};
@@ -134,7 +134,7 @@ impl Shared {
     /// A client of all members with these credentials.
     pub fn client(&self, bucket: &str, id: &str, secret: &str) -> Store {
         let store = Store::with_key(bucket, id, secret, self.members[0].s3());
-        store.set_endpoints(&self.members.iter().map(Member::s3).collect::<Vec<_>>());
+        store.use_members(&self.members);
         store
     }
 
@@ -271,10 +271,7 @@ pub fn credentials(seed: &str) -> (String, String) {
 
 pub fn secret(name: &str, data: Value) -> Value {
     let (namespace, name) = name.split_once('/').unwrap();
-    let mut secret =
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}});
-    secret["stringData"] = data;
-    secret
+    holdfast_tests::site::secret(namespace, name, data)
 }
 
 /// A Secret with the credentials of `seed`.

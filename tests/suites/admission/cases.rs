@@ -9,11 +9,10 @@ use holdfast_crds::validate::{MAX_MESSAGE, Rule};
 use holdfast_tests::admission_api::{namespace, perform, prepare};
 use holdfast_tests::admission_cases::{Act, Case, Outcome, load};
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, Result};
 use kube::Client;
-use tokio::time::Instant;
 
 use super::support::{self, Place};
 use super::verdict::verdict;
@@ -101,16 +100,13 @@ async fn wait_for_the_caches(bed: &Bed, cases: &[Case]) -> Result<()> {
     "canary".clone_into(&mut canary.name);
     canary.operation = Act::DryRun;
     prepare(&bed.client, &canary).await?;
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Deadline::new(Duration::from_secs(30), Duration::from_millis(100));
     loop {
         let outcome = perform(&bed.client, &canary).await?;
         if outcome.allowed {
             return Ok(());
         }
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("the caches are not there: {outcome:?}")));
-        }
-        sleep(Duration::from_millis(100)).await;
+        deadline.pause(format!("the caches are not there: {outcome:?}")).await?;
     }
 }
 

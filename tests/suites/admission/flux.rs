@@ -6,9 +6,8 @@ use std::time::Duration;
 use holdfast_tests::admission_api::{namespace, prepare};
 use holdfast_tests::admission_cases::load;
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
-use tokio::time::Instant;
 
 const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 
@@ -31,15 +30,9 @@ pub async fn a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it(bed: Ar
         let args = ["-n", &namespace, "annotate", "--overwrite", "garagecluster", "site-a"];
         bed.kubectl_with_warnings(&[&args, more].concat(), None).await
     };
-    let deadline = Instant::now() + Duration::from_secs(30);
-    let warned = loop {
-        match annotate(&[&hold]).await {
-            Ok((_, warned)) => break warned,
-            // The replica that answers has not read the members yet.
-            Err(error) if Instant::now() > deadline => return Err(error.into()),
-            Err(_) => sleep(Duration::from_millis(100)).await,
-        }
-    };
+    // The replica that answers may not have read the members yet.
+    let deadline = Deadline::new(Duration::from_secs(30), Duration::from_millis(100));
+    let (_, warned) = deadline.retry("the hold", || async { annotate(&[&hold]).await }).await?;
     assert!(
         warned.contains(
             "Flux applies this object and removes changes made with plain kubectl at its next reconciliation"

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use base64::Engine as _;
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::webhook_client::WebhookClient;
 use holdfast_tests::{Error, Result};
@@ -152,17 +153,14 @@ pub fn probe(namespace: &str, hold: &str) -> Value {
 
 /// Repeats a dry run until its answer is as wanted: only the API server knows when it has read a configuration.
 async fn until_answer(bed: &Bed, object: &Value, wanted: impl Fn(&Result<String>) -> bool) -> Result<()> {
-    let deadline = tokio::time::Instant::now() + std::time::Duration::from_secs(30);
+    let deadline = Deadline::new(std::time::Duration::from_secs(30), std::time::Duration::from_millis(100));
     loop {
         let output =
             bed.kubectl_with(&["create", "--dry-run=server", "-f", "-"], Some(&object.to_string())).await;
         if wanted(&output) {
             return Ok(());
         }
-        if tokio::time::Instant::now() > deadline {
-            return Err(Error::other(format!("the API server still answers {output:?}")));
-        }
-        holdfast_tests::times::sleep(std::time::Duration::from_millis(100)).await;
+        deadline.pause(format!("the API server still answers {output:?}")).await?;
     }
 }
 

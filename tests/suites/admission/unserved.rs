@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use holdfast_tests::Result;
 use holdfast_tests::bed::{Bed, tools};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
-use holdfast_tests::{Error, Result};
 use http::Method;
 use serde_json::{Value, json};
 
@@ -26,16 +26,13 @@ async fn apply(bed: &Bed, manager: &str, version: &str, spec: &Value) -> Result<
 
 /// The API server acts on a changed CRD a moment after it has stored it.
 async fn until_served(bed: &Bed, served: bool) -> Result<()> {
-    let begun = Instant::now();
+    let deadline = Deadline::new(Duration::from_secs(60), Duration::from_millis(200));
     loop {
         let listed = get(bed, "/apis/garage.rajsingh.info/v1alpha1/namespaces/default/garageclusters").await;
         if listed.is_ok() == served {
             return Ok(());
         }
-        if begun.elapsed() > Duration::from_secs(60) {
-            return Err(Error::other(format!("v1alpha1 still answers {listed:?}")));
-        }
-        sleep(Duration::from_millis(200)).await;
+        deadline.pause(format!("v1alpha1 still answers {listed:?}")).await?;
     }
 }
 

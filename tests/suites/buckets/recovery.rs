@@ -5,20 +5,13 @@ use std::sync::Arc;
 use holdfast_tests::bed::daemon::Daemon;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::proxy::Fault;
-use holdfast_tests::site::condition;
+use holdfast_tests::site::{condition, secret};
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
 use super::support::{
     BUCKET, CLUSTER, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of,
 };
-
-fn secret(namespace: &str, name: &str, data: Value) -> Value {
-    let mut secret =
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}});
-    secret["stringData"] = data;
-    secret
-}
 
 fn namespace(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use holdfast_tests::bed::tools::chart;
 use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Store;
 use holdfast_tests::proxy::AdminProxy;
 use holdfast_tests::site::{Member, Site, condition, yaml};
-use holdfast_tests::times::sleep;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -32,16 +31,7 @@ pub struct World {
 
 /// Retries until `check` succeeds.
 pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, check: impl Fn() -> F) -> Result<T> {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        match check().await {
-            Ok(value) => return Ok(value),
-            Err(error) if Instant::now() > deadline => {
-                return Err(format!("waited for {what}: {error}").into());
-            }
-            Err(_) => sleep(Duration::from_millis(500)).await,
-        }
-    }
+    Ok(Deadline::new(WITHIN, Duration::from_millis(500)).retry(what, check).await?)
 }
 
 /// `namespace/name`, or a name in the site's namespace.

@@ -46,11 +46,8 @@ async fn write(admin: &Admin) -> Result<Load> {
 }
 
 /// Reads them back through the Pods that run now.
-async fn read_back(admin: &Admin, load: Option<&Load>) -> TestResult {
-    let load = load.ok_or("not run: an earlier test failed")?;
-    let members = admin.site.members(&admin.bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
-    admin.read_back(load).await
+fn written() -> Result<&'static Load> {
+    Ok(WRITTEN.get().ok_or("not run: an earlier test failed")?)
 }
 
 fn blocks(bed: &Bed, node: &str, set: &str) -> Result<usize> {
@@ -80,7 +77,7 @@ async fn the_example_comes_up_and_its_members_find_each_other_after_a_restart_of
     let identity = site.identity(&bed, &site.garage_node(0)).await?;
     admin.restart_all().await?;
     assert_eq!(site.identity(&bed, &site.garage_node(0)).await?, identity);
-    read_back(&admin, Some(WRITTEN.get_or_init(|| load))).await
+    admin.read_back_from_members(WRITTEN.get_or_init(|| load)).await
 }
 
 async fn a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_policy(
@@ -132,7 +129,7 @@ async fn a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_po
     assert_eq!((blocks(&bed, "kn-2", FIRST)?, blocks(&bed, "kn-2", "second")?), (OBJECTS, OBJECTS));
     admin.kubectl(&format!("delete pv {old} kn-2-second-metadata")).await?;
     admin.await_eviction_allowed(&other).await?;
-    read_back(&admin, WRITTEN.get()).await
+    admin.read_back_from_members(written()?).await
 }
 
 async fn claims_that_were_replaced_by_hand_lead_to_a_replacement_of_the_identity(
@@ -156,7 +153,7 @@ async fn claims_that_were_replaced_by_hand_lead_to_a_replacement_of_the_identity
     admin.replace(&member).await?;
     admin.prove().await?;
     assert_eq!(blocks(&bed, "kn-3", "second")?, OBJECTS);
-    read_back(&admin, WRITTEN.get()).await
+    admin.read_back_from_members(written()?).await
 }
 
 async fn claims_are_expanded_and_the_group_grows_but_does_not_lose_members(bed: Arc<Bed>) -> TestResult {
@@ -184,7 +181,7 @@ async fn claims_are_expanded_and_the_group_grows_but_does_not_lose_members(bed: 
     })
     .await?;
     assert_eq!(pods(admin.site.members(&bed).await?), before, "an expansion restarts no member");
-    read_back(&admin, WRITTEN.get()).await?;
+    admin.read_back_from_members(written()?).await?;
 
     admin.kubectl("delete garagecluster site-a --cascade=foreground --timeout=10m").await?;
     assert_eq!(admin.kubectl("get pvc -o name").await?.lines().count(), 8, "claims are retained by default");
@@ -241,5 +238,5 @@ async fn an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted(be
     admin.prove().await?;
     admin.kept(&["kn-13-first-data", "kn-13-first-metadata"], "MayBeDeleted").await?;
     assert_eq!(blocks(&bed, "kn-14", FIRST)?, OBJECTS);
-    read_back(&admin, Some(&load)).await
+    admin.read_back_from_members(&load).await
 }

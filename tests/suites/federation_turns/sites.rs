@@ -265,7 +265,7 @@ impl Federation {
     /// Reads every object through each site in turn.
     pub async fn read_back(&self, load: &Load) -> Result<()> {
         self.wait_connected().await?;
-        load.store().set_endpoints(&self.members().await?.iter().map(Member::s3).collect::<Vec<_>>());
+        load.store().use_members(&self.members().await?);
         self.east.read_back(load).await
     }
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::{STEP_TIMEOUT, site};
 
@@ -39,14 +39,13 @@ pub async fn an_unsupported_field_gets_a_warning_and_a_condition(bed: Arc<Bed>) 
     site().ensure_up(&bed).await?;
     let spec = json!({"publicEndpoint": {"type": "NodePort"}});
     // The API server skips this webhook if it responds late.
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     loop {
         let warnings = patch_with(&bed, &spec, "--dry-run=server").await?;
         if warnings.contains("spec.publicEndpoint is not supported") {
             break;
         }
-        assert!(Instant::now() < deadline, "{warnings}");
-        holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+        deadline.pause(warnings).await?;
     }
     patch(&bed, spec).await?;
     let message = wait_for(&bed, "UnsupportedFields", Some("FeatureNotRun")).await?;

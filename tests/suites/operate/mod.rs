@@ -15,6 +15,7 @@ use fields::{
 use holdfast_tests::Error;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::roles::Permission;
@@ -181,7 +182,7 @@ const SCHEDULING: &str = r#"{.items[*].status.conditions[?(@.type=="PodScheduled
 
 /// Waits until a field of the site's Pods with a label has a value.
 async fn pod_is(bed: &Bed, label: &str, path: &str, value: &str) -> TestResult {
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     loop {
         let found = bed
             .kubectl(&["-n", "objects", "get", "pods", "-l", label, "-o", &format!("jsonpath={path}")])
@@ -189,8 +190,7 @@ async fn pod_is(bed: &Bed, label: &str, path: &str, value: &str) -> TestResult {
         if found.trim() == value {
             return Ok(());
         }
-        assert!(Instant::now() < deadline, "{path} of {label} is {found:?}, not {value:?}");
-        holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+        deadline.pause(format!("{path} of {label} is {found:?}, not {value:?}")).await?;
     }
 }
 
@@ -447,7 +447,7 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
         let script = block.strip_prefix("sh\n").unwrap();
         println!("{script}\n{}", bed.shell(&format!("set -eu\n{script}")).await?);
     }
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(1));
     loop {
         let left = bed
             .kubectl(&["-n", "objects", "get", "daemonsets,pods,services,configmaps", "-o", "name"])
@@ -458,8 +458,7 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
         if left.is_empty() && marks == 0 {
             break;
         }
-        assert!(Instant::now() < deadline, "left: {left:?}, {marks} marks on Nodes: {nodes}");
-        holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+        deadline.pause(format!("left: {left:?}, {marks} marks on Nodes: {nodes}")).await?;
     }
     let identity = bed.disks.path("kn-1", &site().pools[0].metadata()).join("node_key");
     assert!(identity.exists(), "the disks are the administrator's");
@@ -559,7 +558,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
     let excused: BTreeSet<Permission> =
         NOT_SEEN.iter().map(|(group, resource, verb)| Permission::new(group, resource, verb)).collect();
     let granted = bed.granted().await?;
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(5));
     loop {
         let asked = bed.asked_since(0)?;
         assert_eq!(asked.forbidden, BTreeSet::new(), "the roles lack something");
@@ -571,8 +570,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         if unused.is_empty() {
             break;
         }
-        assert!(Instant::now() < deadline, "granted, and never asked for: {unused:#?}");
-        holdfast_tests::times::sleep(Duration::from_secs(5)).await;
+        deadline.pause(format!("granted, and never asked for: {unused:#?}")).await?;
     }
     let mistaken: Vec<_> = excused.difference(&granted).collect();
     assert!(mistaken.is_empty(), "excused, but not granted: {mistaken:?}");

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
 use holdfast_tests::chart::{of_kind, template};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::prometheus::{Prometheus, Target};
@@ -17,7 +18,6 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::fields::{get, patch, wait_for};
 use super::{STEP_TIMEOUT, site};
@@ -44,7 +44,7 @@ pub async fn the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site(bed
     let targets = [operator_targets(&bed).await?, garage_targets(&bed, &site).await?].concat();
     let prometheus = Prometheus::start(&targets, Some(&rules)).await?.unwrap();
     let traffic = site.store(&members, "traffic").await?;
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_secs(2));
     for round in 0.. {
         // A rate needs a counter that rises between two scrapes.
         for member in &members {
@@ -62,8 +62,7 @@ pub async fn the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site(bed
         if wrong.is_empty() {
             break;
         }
-        assert!(Instant::now() < deadline, "{wrong:#?}");
-        holdfast_tests::times::sleep(Duration::from_secs(2)).await;
+        deadline.pause(format!("{wrong:#?}")).await?;
     }
     for (namespace, cluster) in [(site.namespace.as_str(), "other"), ("other", site.name.as_str())] {
         for Query { place, expression, .. } in of_site_dashboard(namespace, cluster, namespace) {
@@ -85,14 +84,13 @@ pub async fn the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site(bed
 /// Takes over the bucket, once Garage has counted its objects: the operator reads them again only after minutes.
 async fn declare_bucket(bed: &Bed, site: &Site) -> TestResult {
     let member = &site.members(bed).await?[0];
-    let deadline = Instant::now() + STEP_TIMEOUT;
+    let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_millis(200));
     let id = loop {
         let info = site.admin_get(member, &format!("GetBucketInfo?globalAlias={BUCKET}")).await?;
         if info["objects"] == OBJECTS {
             break info["id"].clone();
         }
-        assert!(Instant::now() < deadline, "{info}");
-        holdfast_tests::times::sleep(Duration::from_millis(200)).await;
+        deadline.pause(info).await?;
     };
     let bucket = json!({
         "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",

@@ -4,16 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::error::Error;
 use holdfast_tests::proxy::{AdminProxy, Fault};
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::sleep;
 use nix::sys::signal::Signal;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use serde_json::json;
-use tokio::time::Instant;
 
 use super::sites::{Fixture, PROOF, STEP_TIMEOUT, verification};
 
@@ -143,10 +142,9 @@ pub async fn a_proof_whose_leader_is_killed_in_every_stage_ends_true(bed: Arc<Be
     let stages = ["Tables", "Blocks", "Pause", "Settling"];
     for stage in stages {
         fixture.stage(stage).await?;
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let deadline = Deadline::new(STEP_TIMEOUT, Duration::from_millis(500));
         while bed.signal_leader(Signal::SIGKILL).await.is_err() {
-            assert!(Instant::now() < deadline, "nobody leads\n{}", bed.state().await);
-            sleep(Duration::from_millis(500)).await;
+            deadline.pause("nobody leads").await?;
         }
     }
     fixture.proven("killed-leaders").await?;
@@ -175,15 +173,12 @@ async fn once_anywhere(
     fault: &Fault,
     within: Duration,
 ) -> Result<(), Error> {
-    let deadline = Instant::now() + within;
+    let deadline = Deadline::new(within, Duration::from_millis(50));
     for (_, proxy) in proxies {
         proxy.inject(call, Some(1), fault.clone());
     }
     while proxies.iter().all(|(_, proxy)| proxy.armed(call) > 0) {
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("no {call} came")));
-        }
-        sleep(Duration::from_millis(50)).await;
+        deadline.pause(format!("no {call} came")).await?;
     }
     for (_, proxy) in proxies {
         proxy.disarm(call);

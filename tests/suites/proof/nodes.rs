@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::suite::TestResult;
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use nix::sys::signal::Signal;
-use tokio::time::Instant;
 
 use super::sites::{Fixture, MINUTE, STEP_TIMEOUT, verification};
 
@@ -68,11 +68,10 @@ pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>
     let fixture = Fixture::take(&bed).await?;
     let members = fixture.site.members(&bed).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, true)?;
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, Duration::from_secs(1));
     for cut in &members[..2] {
         while fixture.site.admin_get(cut, "GetClusterHealth").await?["status"] == "healthy" {
-            assert!(Instant::now() < deadline, "{} did not notice the cut", cut.node);
-            sleep(Duration::from_secs(1)).await;
+            deadline.pause(format!("{} did not notice the cut", cut.node)).await?;
         }
     }
     assert_eq!(fixture.site.admin_get(&members[2], "GetClusterHealth").await?["status"], "healthy");

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use holdfast_tests::Error;
 use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::repairs::Launches;
 use holdfast_tests::service::{VERIFY, answered};
@@ -321,13 +322,7 @@ pub async fn made(bed: &Arc<Bed>, site: Site) -> Result<(Site, Load), Error> {
     }
     let members = site.members(bed).await?;
     let load = Load::new(Arc::new(site.store(&members, "proof").await?));
-    let deadline = Instant::now() + MINUTE;
-    while let Err(error) = load.write(1, OBJECT).await {
-        if Instant::now() > deadline {
-            return Err(error);
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
+    Deadline::new(MINUTE, Duration::from_secs(1)).retry("a write", || load.write(1, OBJECT)).await?;
     load.write(19, OBJECT).await?;
     Ok((site, load))
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use clients::{Clients, Latency};
 use futures::future::{try_join, try_join_all};
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site};
@@ -21,7 +22,7 @@ use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use processors::{Shares, Ticks};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 const MIB: usize = 1 << 20;
@@ -185,8 +186,8 @@ async fn refill(
     let filled = async {
         // On an empty disk, Garage first creates its identity.
         let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
-        let started = when(bed, "an identity", || Ok(key.exists())).await?;
-        let first = when(bed, "a block", || Ok(files(bed, site, NODE)?.len() > clients::BLOCKS)).await?;
+        let started = when("an identity", || Ok(key.exists())).await?;
+        let first = when("a block", || Ok(files(bed, site, NODE)?.len() > clients::BLOCKS)).await?;
         clients.forget();
         let ticks = Ticks::now();
         // Poll each file until it exists. Listing the disk repeatedly would take CPU time from the refill.
@@ -196,7 +197,7 @@ async fn refill(
             while missing.next_if(|block| folder.join(block).exists()).is_some() {}
             Ok(missing.peek().is_none())
         };
-        let last = when(bed, "every block", all_there).await?;
+        let last = when("every block", all_there).await?;
         Ok::<_, Error>((last - started, last - first, Meanwhile::of(clients, ticks)))
     };
     let (settled, (whole, filling, meanwhile)) = try_join(replaced, filled).await?;
@@ -219,17 +220,10 @@ fn files(bed: &Bed, site: &Site, node: &str) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// When something is first seen on the new disks.
-async fn when(
-    bed: &Bed,
-    what: &str,
-    mut is_there: impl FnMut() -> Result<bool, Error>,
-) -> Result<Instant, Error> {
-    let deadline = Instant::now() + 2 * STEP_TIMEOUT;
+async fn when(what: &str, mut is_there: impl FnMut() -> Result<bool, Error>) -> Result<Instant, Error> {
+    let deadline = Deadline::new(2 * STEP_TIMEOUT, POLL_INTERVAL);
     while !is_there()? {
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("{NODE} did not get {what}\n{}", bed.state().await)));
-        }
-        sleep(POLL_INTERVAL).await;
+        deadline.pause(format!("{NODE} did not get {what}")).await?;
     }
     Ok(Instant::now())
 }

@@ -8,7 +8,6 @@ use crate::gateways::edge::an_edge_gateway_serves_a_garage_outside_of_kubernetes
 use crate::steps::{Admin, Result};
 use holdfast_tests::bed;
 use holdfast_tests::load::Load;
-use holdfast_tests::site::Member;
 use holdfast_tests::suite::Suite;
 use holdfast_tests::test;
 use on_claims::{
@@ -46,11 +45,4 @@ async fn write(admin: &Admin, bucket: &str, size: usize) -> Result<Load> {
     let load = Load::new(std::sync::Arc::new(admin.site.store(&members, bucket).await?));
     load.write(OBJECTS as u64, size).await?;
     Ok(load)
-}
-
-/// Reads them back through the Pods that run now.
-async fn read_back(admin: &Admin, load: &Load) -> Result<()> {
-    let members = admin.site.members(&admin.bed).await?;
-    load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
-    admin.read_back(load).await
 }

@@ -9,7 +9,7 @@ use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
-use super::{OBJECTS, read_back, write};
+use super::{OBJECTS, write};
 use crate::gateways::{self, Clients, beside};
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
@@ -19,8 +19,7 @@ const REQUEST: &str = "replace-disk-request";
 pub async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
-    site.ensure_up(bed).await?;
-    Ok(Admin { bed: bed.clone(), site })
+    Admin::with_site_up(bed, site).await
 }
 
 async fn annotations(admin: &Admin) -> Result<String> {
@@ -74,7 +73,7 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     let (site, member) = (&admin.site, admin.member_on("kn-2").await?);
     let (identity, mut load) = (site.identity(&bed, &member).await?, write(&admin, "killed", 40_000).await?);
     let others: Vec<Member> = site.members(&bed).await?.into_iter().filter(|it| it.node != "kn-2").collect();
-    load.store().set_endpoints(&others.iter().map(Member::s3).collect::<Vec<_>>());
+    load.store().use_members(&others);
     load.run(Pace { object_size: 2_000, pause: std::time::Duration::from_millis(500), writers: 1 });
     beside::scale(&admin, 1).await?;
     gateways::serving(&admin, 1).await?;
@@ -123,7 +122,7 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
     admin.kubectl("delete persistentvolume kn-4-first-data kn-4-first-metadata").await?;
-    read_back(&admin, &load).await
+    admin.read_back_from_members(&load).await
 }
 
 pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: Arc<Bed>) -> TestResult {
@@ -180,7 +179,7 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     assert_eq!(admin.volume_of(&claim).await?, "kn-3-second-data");
     assert_eq!(site.identity(&bed, &member).await?, identity);
     assert!(bed.disks.blocks("kn-3", &claims::path("second", "data"))?.len() >= OBJECTS);
-    read_back(&admin, &load).await
+    admin.read_back_from_members(&load).await
 }
 
 pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed: Arc<Bed>) -> TestResult {
@@ -221,5 +220,5 @@ pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed:
     // The other members are starting too.
     let output = eventually("the replacement ends", async || admin.run(&finish, 0).await).await?;
     assert!(output.contains("may be deleted: kubectl delete persistentvolume kn-1-first-data"), "{output}");
-    read_back(&admin, &load).await
+    admin.read_back_from_members(&load).await
 }

@@ -8,7 +8,7 @@ use holdfast_tests::site::{Pool, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
-use super::{OBJECTS, read_back, write};
+use super::{OBJECTS, write};
 use crate::steps::{Admin, Result, eventually};
 
 async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
@@ -16,8 +16,7 @@ async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     "pools".clone_into(&mut site.namespace);
     site.pools = vec![Pool::new("fast", &["kn-11", "kn-12", "kn-13"])];
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
-    site.ensure_up(bed).await?;
-    Ok(Admin { bed: bed.clone(), site })
+    Admin::with_site_up(bed, site).await
 }
 
 pub async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed: Arc<Bed>) -> TestResult {
@@ -67,7 +66,7 @@ pub async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed: Arc<B
     assert!(output.contains("The disks that you took out are no longer needed"), "{output}");
     assert_ne!(site.identity(&bed, "kn-12").await?, identity);
     assert!(bed.disks.blocks("kn-12", &pool.data())?.len() >= OBJECTS);
-    read_back(&admin, &load).await
+    admin.read_back_from_members(&load).await
 }
 
 pub async fn a_pool_member_whose_node_is_gone_moves_to_another(bed: Arc<Bed>) -> TestResult {
@@ -91,5 +90,5 @@ pub async fn a_pool_member_whose_node_is_gone_moves_to_another(bed: Arc<Bed>) ->
     assert!(bed.disks.blocks("kn-14", &pool.data())?.len() >= OBJECTS);
     // The member's name is gone with its GarageNode.
     assert!(admin.run(command, 0).await?.contains("This replacement is complete"));
-    read_back(&admin, &load).await
+    admin.read_back_from_members(&load).await
 }

@@ -2,7 +2,7 @@
 
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Store;
-use holdfast_tests::site::{Member, Site, condition};
+use holdfast_tests::site::{Site, condition};
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
@@ -94,7 +94,7 @@ impl Fixture {
         let (access, load) = self.access.as_ref().unwrap();
         let copies = Site { namespace: DRILL.to_owned(), ..site.clone() }.members(bed).await?;
         let copy = Store::with_key("photos", &access[1], &access[2], copies[0].s3());
-        copy.set_endpoints(&copies.iter().map(Member::s3).collect::<Vec<_>>());
+        copy.use_members(&copies);
         let key = "object-000000-8000";
         assert_eq!(
             eventually("the copy serves", async || Ok(copy.get(key).await?)).await?,

@@ -232,7 +232,7 @@ impl Fixture {
         .await?;
         assert!(self.access().await? == *before, "the bucket or the credentials have changed");
         eventually("every object is read back", async || {
-            load.store().set_endpoints(&self.serving().await?.iter().map(Member::s3).collect::<Vec<_>>());
+            load.store().use_members(&self.serving().await?);
             Ok(load.verify().await?)
         })
         .await?;

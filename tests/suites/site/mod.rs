@@ -10,16 +10,17 @@ use std::time::Duration;
 use examples::the_examples_are_accepted_and_the_first_one_comes_up;
 use holdfast_reconciler::operations::proof::Timings;
 use holdfast_tests::bed::{self, Bed, Component, assets};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::site::{Member, POLL_INTERVAL, Pool, Site, condition, garage_image};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use template::an_edit_that_would_harm_the_members_never_reaches_them;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 mod examples;
 mod template;
@@ -85,11 +86,11 @@ async fn the_crds_are_accepted_without_a_warning(bed: Arc<Bed>) -> TestResult {
 async fn the_schema_refuses_a_status_that_cannot_be(bed: &Bed) -> TestResult {
     let mut site = site();
     "default".clone_into(&mut site.namespace);
-    let (object, deadline) = (site.garage_cluster().to_string(), Instant::now() + MINUTE);
+    let object = site.garage_cluster().to_string();
+    let deadline = Deadline::new(MINUTE, Duration::from_millis(500));
     // A definition is served some moments after it was accepted.
     while let Err(error) = bed.kubectl_with(&["create", "-f", "-"], Some(&object)).await {
-        assert!(Instant::now() < deadline, "{error}");
-        sleep(Duration::from_millis(500)).await;
+        deadline.pause(error).await?;
     }
     let patched = async |redundancy: &Value| {
         let status = json!({"status": {"replicas": 0, "selector": "", "redundancy": redundancy}}).to_string();
@@ -224,15 +225,14 @@ async fn a_pod_with_another_address_is_reconnected(bed: Arc<Bed>) -> TestResult 
     site.ensure_up(&bed).await?;
     let before = site.member(&bed, "kn-2").await?;
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &before.pod]).await?;
-    let deadline = Instant::now() + 4 * MINUTE;
+    let deadline = Deadline::new(4 * MINUTE, POLL_INTERVAL);
     let after = loop {
         match site.member(&bed, "kn-2").await {
             Ok(after) if healthy(&site, &after).await && healthy_everywhere(&bed, &site).await => {
                 break after;
             }
-            _ => assert!(Instant::now() < deadline, "kn-2 did not come back\n{}", bed.state().await),
+            _ => deadline.pause("kn-2 did not come back").await?,
         }
-        sleep(POLL_INTERVAL).await;
     };
     assert_ne!(after.ip, before.ip);
     site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
@@ -318,15 +318,14 @@ async fn a_wiped_metadata_directory_never_enters_the_layout(bed: Arc<Bed>) -> Te
     bed.disks.wipe("kn-3", &metadata)?;
     machine.power_on();
 
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, POLL_INTERVAL);
     let new = loop {
         if let Ok(member) = site.member(&bed, "kn-3").await
             && let Ok(new) = id(&site, &member).await
         {
             break new;
         }
-        assert!(Instant::now() < deadline, "Garage did not start on kn-3\n{}", bed.state().await);
-        sleep(POLL_INTERVAL).await;
+        deadline.pause("Garage did not start on kn-3").await?;
     };
     assert_ne!(new, old);
     let reported = site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_RECONCILES).await?;
@@ -547,14 +546,13 @@ async fn healthy_everywhere(bed: &Bed, site: &Site) -> bool {
 
 /// Polls until a member reports this health. Garage has no watch API.
 async fn until_health(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
-    let deadline = Instant::now() + 3 * MINUTE;
+    let deadline = Deadline::new(3 * MINUTE, POLL_INTERVAL);
     loop {
         let health = site.admin_get(member, "GetClusterHealth").await?;
         if health["status"] == status && health["storageNodesUp"] == up {
             return Ok(());
         }
-        assert!(Instant::now() < deadline, "wanted {status} with {up} up, {} says {health}", member.node);
-        sleep(POLL_INTERVAL).await;
+        deadline.pause(format!("wanted {status} with {up} up, {} says {health}", member.node)).await?;
     }
 }
 

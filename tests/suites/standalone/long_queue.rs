@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use holdfast_reconciler::garage::{Deadlines, Endpoint, Http, Nodes, Secret};
 use holdfast_reconciler::observe::{Ask, GarageView, Limits, observe_garage};
 use holdfast_tests::bed::assets;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::times::sleep;
 use jiff::Timestamp;
 
 use super::garages::{Error, Garage, Garages, TOKEN};
@@ -150,11 +150,10 @@ async fn queue(fixture: &mut Fixture, blocks: u64, in_error: u64) -> Result<(), 
     fixture.garages.connect().await?;
     fixture.garages.wait_healthy().await?;
     // The others report it as up before their calls reach it.
-    let begun = Instant::now();
+    let deadline = Deadline::new(WITHIN, Duration::from_millis(200));
     for n in 0..fixture.garages.nodes.len() {
         while !fixture.garages.client(n).list_workers(Nodes::All).await?.0.values().all(Result::is_ok) {
-            assert!(begun.elapsed() < WITHIN, "the node that was started again is not heard");
-            sleep(Duration::from_millis(200)).await;
+            deadline.pause("the node that was started again is not heard").await?;
         }
     }
     Ok(())

@@ -22,15 +22,16 @@ mod stopping;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Parser as _, Subcommand as _};
 use holdfast_reconciler::garage::Nodes;
 use holdfast_reconciler::operations::proof::{Timings, Workers};
 use holdfast_tests::bed::assets;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::suite::{StandaloneBody, Suite, Test, Tier};
-use holdfast_tests::times::{let_pass, sleep};
+use holdfast_tests::times::let_pass;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -212,16 +213,13 @@ impl Fixture {
 
     /// Waits until the evidence shows this phase.
     pub async fn phase(&self, state: &str, phase: &str) -> Result<(), Error> {
-        let begun = Instant::now();
+        let deadline = Deadline::new(PROOF, Duration::from_millis(300));
         loop {
             let seen = evidence(&self.state(state))["redundancy"]["verification"]["phase"].clone();
             if seen == phase {
                 return Ok(());
             }
-            if begun.elapsed() > PROOF {
-                return Err(format!("{phase} did not come: {seen}").into());
-            }
-            sleep(Duration::from_millis(300)).await;
+            deadline.pause(format!("{phase} did not come: {seen}")).await?;
         }
     }
 }
@@ -409,12 +407,11 @@ async fn restart_two_nodes_and_freeze_the_third(fixture: &mut Fixture) -> Result
         fixture.garages.nodes[n].kill()?;
         fixture.garages.begin(n).await?;
         fixture.garages.connect().await?;
-        let begun = Instant::now();
+        let deadline = Deadline::new(PROOF, Duration::from_millis(300));
         while evidence(&fixture.state("state.json"))["runs"][fixture.garages.nodes[n].id.to_string()]
             == before
         {
-            assert!(begun.elapsed() < PROOF, "the restart in {phase} was not noticed");
-            sleep(Duration::from_millis(300)).await;
+            deadline.pause(format!("the restart in {phase} was not noticed")).await?;
         }
     }
     fixture.phase("state.json", "Settling").await?;
@@ -485,12 +482,11 @@ async fn purging_a_block_also_deletes_an_object_that_was_written_again() -> Resu
     let lost = nodes[0].blocks()?.into_iter().find(|block| !before.contains(block)).ok_or("no new block")?;
     let hash = lost.file_stem().unwrap().to_string_lossy().into_owned();
     let of_it = |block: &PathBuf| block.to_string_lossy().contains(&hash);
-    let begun = Instant::now();
+    let deadline = Deadline::new(PROOF, Duration::from_millis(100));
     for node in nodes {
         // The last one gets it after the client has its answer.
         while !node.blocks()?.iter().any(of_it) {
-            assert!(begun.elapsed() < PROOF, "a node did not get the block");
-            sleep(Duration::from_millis(100)).await;
+            deadline.pause("a node did not get the block").await?;
         }
         node.blocks()?.iter().filter(|block| of_it(block)).try_for_each(std::fs::remove_file)?;
     }

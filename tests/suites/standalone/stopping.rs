@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_reconciler::garage::{Nodes, RepairKind};
 use holdfast_reconciler::observe::{Role, StagedChange};
 use holdfast_reconciler::operations::proof::Workers;
 use holdfast_tests::bed::assets;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Pace;
-use holdfast_tests::times::sleep;
 
 use super::garages::{Error, Garage, Garages};
 use super::{Fixture, OBJECT, OBJECTS, end, program};
@@ -61,25 +61,16 @@ async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&st
 }
 
 pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
-    let begun = Instant::now();
+    let deadline = Deadline::new(WITHIN, Duration::from_millis(300));
     while !holds().await? {
-        if begun.elapsed() > WITHIN {
-            return Err(format!("waited {WITHIN:?} until {what}").into());
-        }
-        sleep(Duration::from_millis(300)).await;
+        deadline.pause(format!("waited until {what}")).await?;
     }
     Ok(())
 }
 
 /// Repeats a check until it passes, and otherwise returns its last error.
 pub async fn eventually(check: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
-    let begun = Instant::now();
-    loop {
-        match check().await {
-            Err(_) if begun.elapsed() < WITHIN => sleep(Duration::from_millis(300)).await,
-            result => return result,
-        }
-    }
+    Ok(Deadline::new(WITHIN, Duration::from_millis(300)).retry("a check", || check()).await?)
 }
 
 async fn settled(fixture: &Fixture) -> Result<bool, Error> {
@@ -119,14 +110,13 @@ async fn with_a_leaving_node() -> Result<Fixture, Error> {
     until("the layout has settled", async || settled(&fixture).await).await?;
     // Its next table sync sends its tables away. After that, only its resync queue shows the blocks.
     client.launch_repair(leaving.id, RepairKind::Tables).await?;
-    let begun = Instant::now();
+    let deadline = Deadline::new(WITHIN, Duration::from_secs(3));
     loop {
         let output = expect_output(&fixture, &refused, 3, &["no: "]).await?;
         if output.contains("blocks to hand over") {
             break;
         }
-        assert!(begun.elapsed() < WITHIN, "{output}");
-        sleep(Duration::from_secs(3)).await;
+        deadline.pause(output).await?;
     }
     assert!(!leaving.blocks()?.is_empty());
     Ok(fixture)
