@@ -70,6 +70,13 @@ check: clippy ## Check formatting and lints, and run the tests of the first tier
 clippy:
 	cargo clippy --workspace --all-targets --features holdfast-alone/try,holdfast-tests/simulation --locked -- -D warnings
 
+# Every script, found by its name or its interpreter. ShellCheck 0.9 gives the two excluded notes for correct code: a function that is
+# called indirectly, and `TEST && TEST || fail`.
+.PHONY: shellcheck
+shellcheck:
+	@set -o pipefail; { git grep --untracked -l '' -- '*.sh' '*.bash' && git grep --untracked -lE '^#!/.*\b(ba)?sh\b' -- ':(exclude,glob)**/*.*'; } | \
+	  xargs -d '\n' shellcheck --exclude=SC2317,SC2015
+
 .PHONY: image
 image: ## Build the programs and the container image, without a container engine (GUIDED=1: the slow, profile-guided build of a release)
 	@image/$(if $(GUIDED),build.sh,quick.sh) "$(TARGET)/image/bin"

@@ -33,6 +33,7 @@ layout=$work/layout
 mkdir -p "$layout/blobs/sha256"
 
 pack() { # pack FOLDER TAR
+  # shellcheck disable=SC2046 # this script chose the names, which have no spaces
   tar --create --format=ustar --sort=name --mtime="@$epoch" --owner=0 --group=0 --numeric-owner \
     --directory="$1" --file="$2" -- $(ls -A "$1")
 }

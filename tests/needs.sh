@@ -38,6 +38,7 @@ case $target in
   demo | ci | soak) need util-linux setpriv unshare nsenter; need iproute2 ip ;;
   *) echo "needs: unknown target '$target'" >&2; exit 2 ;;
 esac
+if [[ $target =~ ^(lint|ci)$ ]]; then need git git; need shellcheck shellcheck; fi
 if [[ $target =~ ^(ci|soak)$ ]]; then
   need bsdutils script
   need_faketime

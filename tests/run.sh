@@ -179,7 +179,7 @@ programs() {
 lint() {
   # Advisories need a database that is not reachable everywhere, so the workflow checks them.
   cargo fmt --all --check && "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources &&
-    make --no-print-directory clippy
+    make --no-print-directory shellcheck clippy
 }
 case $only in '') steps=5 ;; lint) steps=2 ;; unit | cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
 tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit

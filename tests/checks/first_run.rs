@@ -132,7 +132,7 @@ fn missing_packages_are_installed_or_named_in_one_line() {
     let (ready, output) = machine.run("needs.sh", &["ci"], &[]);
     let lines: Vec<&str> = output.lines().filter(|line| line.contains("sudo apt-get install")).collect();
     assert!(!ready && lines.len() == 1, "{output}");
-    for package in ["build-essential", "iproute2", "util-linux", "jq"] {
+    for package in ["build-essential", "iproute2", "util-linux", "jq", "shellcheck"] {
         assert!(lines[0].contains(package), "{output}");
     }
     assert!(output.contains("real kubelets will be skipped: it needs root"), "{output}");
