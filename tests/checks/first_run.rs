@@ -9,7 +9,7 @@ use holdfast_tests::bed::tools::workspace;
 
 /// What every Linux system has.
 const BASICS: &str = "awk bash cat chmod cp cut date dirname env find flock grep head ln mkdir mktemp mv paste readlink realpath rm \
-                      sed sleep sort tail touch tr uname wc";
+                      sed sleep sort tail tee touch tr uname wc";
 
 /// A mock conda client. It records its arguments, and creates a Garage that reports a commit, as that of conda-forge does.
 const CONDA: &str = r#"echo "$*" >>"$HOME/conda.log"
@@ -154,6 +154,30 @@ fn the_first_tier_asks_for_no_package_that_the_demo_does_not_need() {
     assert!(output.contains("minutes in a new clone") && output.contains("cargo was run"), "{output}");
     // The build has failed, and no test has run.
     assert!(output.trim_end().ends_with("0 passed, 1 failed"), "{output}");
+}
+
+#[test]
+fn the_first_tier_counts_each_of_its_concurrent_steps_and_fails_with_any() {
+    let machine = Machine::new();
+    for name in ["cc", "setpriv", "unshare", "nsenter", "ip", "make"] {
+        machine.program(name, "");
+    }
+    let script = r#"case "${0##*/} $*" in
+        'cargo build'*) ;;
+        *--no-run*) echo '{"name":"smoke","executable":"smoke"}' ;;
+        *--table) echo smoke quick a_test ;;
+        *"$FAILING"*) echo 'test result: FAILED. 0 passed; 1 failed'; exit 1 ;;
+        *) echo 'test result: ok. 1 passed; 0 failed' ;;
+    esac"#;
+    machine.program("cargo", script);
+    machine.program("smoke", script);
+    let run = |failing| machine.run("run.sh", &["quick"], &[("FAILING", failing)]);
+    let (passed, output) = run("nothing");
+    assert!(passed && output.ends_with("3 passed, 0 failed\n"), "{output}");
+    for failing in ["--exclude", "--package", "smoke"] {
+        let (passed, output) = run(failing);
+        assert!(!passed && output.ends_with("2 passed, 1 failed\n"), "{output}");
+    }
 }
 
 #[test]
