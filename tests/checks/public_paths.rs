@@ -293,6 +293,48 @@ mod reconciler_caches {
 mod reconciler_caches_ended {
     use holdfast_reconciler::caches::ended::{Ended, has_ended};
 }
+mod reconciler_client {
+    use holdfast_reconciler::client::{Api, Error, ErrorKind, Inventory, Site};
+}
+mod reconciler_client_advice {
+    use holdfast_reconciler::client::advice::{message, step};
+}
+mod reconciler_client_api {
+    use holdfast_reconciler::client::api::{Api, DEADLINE, ELSEWHERE, Namespaced, Permission, all, one_line};
+}
+mod reconciler_client_backend {
+    use holdfast_reconciler::client::backend::{has_claims, is_pod_of, next_step, node_of};
+}
+mod reconciler_client_content {
+    use holdfast_reconciler::client::content::{is_pending, is_running, obstacle, request, token, verdict};
+}
+mod reconciler_client_machines {
+    use holdfast_reconciler::client::machines::{
+        Machine, Machines, PERMISSIONS, down_by_status, has_other_identity, node_of,
+    };
+}
+mod reconciler_client_notice {
+    use holdfast_reconciler::client::notice::{Notice, Reason};
+}
+mod reconciler_client_pending {
+    use holdfast_reconciler::client::pending::{
+        Asked, Pending, is_hold_requested, is_spent, pending, proof_is_pending,
+    };
+}
+mod reconciler_client_request {
+    use holdfast_reconciler::client::request::{
+        Also, Change, Plan, find, hold, hold_unverified, is_completed, member_named, patch, plan, release,
+        replace, requested_replacement, running_proof, short, verify, withdraw,
+    };
+}
+mod reconciler_client_verdict {
+    use holdfast_reconciler::client::verdict::{
+        Verdict, barred, condition, hold, not_requested, not_yet, redundancy, release, replacement, words,
+    };
+}
+mod reconciler_client_writers {
+    use holdfast_reconciler::client::writers::{applied_by, manages_spec};
+}
 mod reconciler_clock {
     use holdfast_reconciler::clock::{Clock, TOLERANCE};
 }
@@ -498,6 +540,91 @@ mod reconciler_refill {
         is_answered, read, step,
     };
 }
+mod reconciler_replace_disk {
+    use holdfast_reconciler::replace_disk::{Action, Decision, Work, decide};
+}
+mod reconciler_replace_disk_backend {
+    use holdfast_reconciler::replace_disk::backend::{Disk, Disks, Objects, Preview, image, permissions};
+}
+mod reconciler_replace_disk_backend_claims {
+    use holdfast_reconciler::replace_disk::backend::claims::Member;
+}
+mod reconciler_replace_disk_backend_claims_fresh {
+    use holdfast_reconciler::replace_disk::backend::claims::fresh::{nodes, refusal};
+}
+mod reconciler_replace_disk_backend_claims_helper {
+    use holdfast_reconciler::replace_disk::backend::claims::helper::{Nodes, check, spec};
+}
+mod reconciler_replace_disk_backend_claims_kept {
+    use holdfast_reconciler::replace_disk::backend::claims::kept::{
+        KeptVolume, ONE_COPY, State, are_set_aside, awaits_role, has_one_copy, is_on_a_host, is_retained,
+        listed, mark_of, of_site, patch, record, record_of, reuse_warning, valid_proof,
+    };
+}
+mod reconciler_replace_disk_backend_claims_plan {
+    use holdfast_reconciler::replace_disk::backend::claims::plan::{
+        ClaimAction, Found, Mounted, Stopped, bound_claim, mounted, not_created, step, volume_name,
+    };
+}
+mod reconciler_replace_disk_backend_claims_supply {
+    use holdfast_reconciler::replace_disk::backend::claims::supply::Supply;
+}
+mod reconciler_replace_disk_backend_disk {
+    use holdfast_reconciler::replace_disk::backend::disk::{
+        New, access, helper, is_out, on_metadata, require_unused, text,
+    };
+}
+mod reconciler_replace_disk_backend_disk_aside {
+    use holdfast_reconciler::replace_disk::backend::disk::aside::{Direction, directory, pod, task};
+}
+mod reconciler_replace_disk_backend_disk_swap {
+    use holdfast_reconciler::replace_disk::backend::disk::swap::check;
+}
+mod reconciler_replace_disk_begin {
+    use holdfast_reconciler::replace_disk::begin::{
+        cancellation, check_nodes, first_write, has_another_identity, held_from_git, is_same_hold, plan,
+        swapped_too_early, with_content,
+    };
+}
+mod reconciler_replace_disk_case {
+    use holdfast_reconciler::replace_disk::case::{
+        Fault, hold_of, is_connected, is_off, node_of, other_down,
+    };
+}
+mod reconciler_replace_disk_check {
+    use holdfast_reconciler::replace_disk::check::{CONTAINER, name, pod, state};
+}
+mod reconciler_replace_disk_helper_pod {
+    use holdfast_reconciler::replace_disk::helper_pod::{
+        DEADLINE_SECONDS, Helper, State, assign, name, names,
+    };
+}
+mod reconciler_replace_disk_helper_pod_script {
+    use holdfast_reconciler::replace_disk::helper_pod::script::{command, prepare};
+}
+mod reconciler_replace_disk_helper_pod_spec {
+    use holdfast_reconciler::replace_disk::helper_pod::spec::{CONTAINER, Helper, assign, copy, job, pod};
+}
+mod reconciler_replace_disk_helper_pod_state {
+    use holdfast_reconciler::replace_disk::helper_pod::state::{State, container, no_image, trouble};
+}
+mod reconciler_replace_disk_helper_pod_task {
+    use holdfast_reconciler::replace_disk::helper_pod::task::{Aside, COMMAND, REFUSAL, Restore, Step, Task};
+}
+mod reconciler_replace_disk_next {
+    use holdfast_reconciler::replace_disk::next::{Consent, Next, answer, has_succeeded};
+}
+mod reconciler_replace_disk_requests {
+    use holdfast_reconciler::replace_disk::requests::{
+        content, hold, is_held, release, replace, store, verify, withdraw,
+    };
+}
+mod reconciler_replace_disk_text {
+    use holdfast_reconciler::replace_disk::text::{DETAIL, position, reason_of, subject, title};
+}
+mod reconciler_replace_disk_trial {
+    use holdfast_reconciler::replace_disk::trial::{Trial, Tried, name};
+}
 mod reconciler_rollout {
     use holdfast_reconciler::rollout::{
         Condition, Copied, Facts, First, Member, NamedPod, Pending, PodName, Pools, Space, Step, Upgrade,
@@ -573,9 +700,62 @@ mod reconciler_status {
         was_changed_by_another,
     };
 }
+mod terminal_shell {
+    use holdfast_terminal::shell::quote;
+}
 mod webhook {
     use holdfast_webhook::{
         CLUSTER_PATH, CONVERT_PATH, CertSlot, Config, Error, KubeLookups, Lookups, NODE_PATH, NoLookups,
         Place, Places, Readiness, SPANS, Server, listen, member, serve,
+    };
+}
+
+/// The other released modules. `tests/public-api.sh` compares their items, which it cannot do for a `#[doc(hidden)]` module or for a
+/// re-export from another crate.
+mod modules {
+    use holdfast_alone::{observation as _, replace as _};
+    use holdfast_crds::buckets::names as _;
+    use holdfast_crds::factor::fit as _;
+    use holdfast_crds::names::annotation::volume as _;
+    use holdfast_crds::names::{buckets as _, previous as _};
+    use holdfast_crds::rebuild::check as _;
+    use holdfast_crds::removal::fit as _;
+    use holdfast_crds::{
+        claims as _, content as _, destructive as _, federation as _, gateways as _, health as _,
+        operation as _, placement as _, replace_disk as _, rpc_secret as _, schedule as _, shell as _,
+        snapshots as _, start as _, support as _,
+    };
+    use holdfast_reconciler::controllers::{buckets as _, cluster as _};
+    use holdfast_reconciler::garage::{ledger as _, missing_blocks as _};
+    use holdfast_reconciler::maintenance::member::live as _;
+    use holdfast_reconciler::maintenance::refill::swap as _;
+    use holdfast_reconciler::maintenance::{hold as _, live as _};
+    use holdfast_reconciler::observe::evaluate as _;
+    use holdfast_reconciler::pool::render::{engine as _, pod as _};
+    use holdfast_reconciler::pool::speed::single as _;
+    use holdfast_reconciler::refill::swap as _;
+    use holdfast_reconciler::service::hold as _;
+    use holdfast_reconciler::service::member::live as _;
+    use holdfast_reconciler::service::refill::swap as _;
+    #[cfg(feature = "simulation")]
+    use holdfast_reconciler::sim::claims as _;
+    use holdfast_reconciler::site::render::{
+        config as _, engine as _, garage_toml as _, labels as _, pod as _, services as _, toml as _,
+    };
+    use holdfast_reconciler::site::speed::single as _;
+    use holdfast_reconciler::site::{
+        clients as _, compare as _, condition as _, eviction as _, identity as _, image as _, layout as _,
+        lifecycle as _, model as _, record as _, recovery as _, secrets as _, spec as _, status as _,
+    };
+    #[cfg(feature = "simulation")]
+    use holdfast_reconciler::testing::sim::{
+        claims as _, garage as _, invariants as _, mutation as _, observe as _, pools as _, rng as _,
+        schedule as _, timed as _, world as _,
+    };
+    use holdfast_reconciler::{
+        admission as _, content as _, health as _, load as _, operate as _, requeue as _, site_plan as _,
+    };
+    use holdfast_terminal::{
+        buckets as _, code as _, disks as _, nodes as _, progress as _, screen as _, style as _,
     };
 }
