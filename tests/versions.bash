@@ -22,6 +22,3 @@ conda_helm=4.2.0
 conda_garage=2.2.0
 conda_go=1.26
 conda_rclone=1.73.3 # of the image in examples/off-site-copy.yaml
-
-# The commit with which tests/public-api.sh compares the libraries.
-api_baseline=8a62d764

@@ -47,7 +47,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # tests/public-api.sh builds an earlier commit
+          fetch-depth: 0 # tests/public-api.sh builds the released commits
       - uses: ./.github/actions/setup
         with:
           garage: unmodified
