@@ -24,12 +24,15 @@ pub(crate) use self::input::{Answers, DryRun, Input, Need, Undecided};
 pub(crate) use self::status::unwatched;
 use crate::act::Action;
 use crate::node_names::Places;
+use crate::operations::disruption::DisruptionDecision;
 use crate::operations::disruption::verdicts::{Commitments, Verdicts, verdicts};
+use crate::operations::factor::Decision as FactorDecision;
+use crate::operations::federation::Decision as FederationDecision;
 use crate::operations::maintenance::{self, ServiceStep};
 use crate::operations::proof::ProofDecision;
 use crate::operations::replace_disk::Found;
 use crate::operations::rollout::RolloutDecision;
-use crate::operations::{self, rebuild, removal, rpc_secret};
+use crate::operations::{rebuild, removal, rpc_secret};
 use crate::site::{self, SitePlan};
 use crate::site_plan;
 use crate::site_requests::Site;
@@ -51,16 +54,16 @@ pub(crate) struct Plans {
     pub(crate) proof: ProofDecision,
     pub(crate) scrubs: proofs::Scrubs,
     pub(crate) rpc_secret: rpc_secret::Decision,
-    pub(crate) factor: operations::factor::Decision,
+    pub(crate) factor: FactorDecision,
     pub(crate) maintenance: ServiceStep,
     /// False after an inconclusive dry run. The record and the conditions of `maintenance` then stay as they are stored.
     pub(crate) is_evaluated: bool,
     pub(crate) removal: removal::Outcome,
-    catch_up: Option<operations::disruption::DisruptionDecision>,
+    catch_up: Option<DisruptionDecision>,
     pub(crate) verdicts: Verdicts,
     pub(crate) rollout: Option<RolloutDecision>,
     pub(crate) gateways: Option<gateways::GatewayPlan>,
-    pub(crate) federation: Option<operations::federation::Decision>,
+    pub(crate) federation: Option<FederationDecision>,
     rebuild: Option<rebuild::Decision>,
 }
 

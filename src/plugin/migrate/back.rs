@@ -11,8 +11,6 @@ use holdfast_crds::operations::operation::Stored;
 use holdfast_crds::operations::requests::RequestKind;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::parse;
-use holdfast_crds::resources::v1beta2::GarageCluster;
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::checks::{self, Findings};
