@@ -225,7 +225,7 @@ impl Cluster {
             request::confirm(&planned)?;
         }
         let mut left = ATTEMPTS;
-        while !self.write(&site, &planned, dry_run, left == 1).await? {
+        while !Box::pin(self.write(&site, &planned, dry_run, left == 1)).await? {
             left -= 1;
             site = Box::pin(self.site(name)).await?;
             if plan(&site)? != planned {
