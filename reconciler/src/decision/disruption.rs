@@ -36,8 +36,9 @@ pub(super) fn catch_up(
         verified_at: verification.filter(|it| it.phase == Phase::Verified).and_then(|it| it.verified_at),
         timings: &input.timings,
     };
-    Some(disruption::step(
+    Some(disruption::step_with_causes(
         &of_nodes,
+        input.failed_reads,
         input.cluster().status.as_ref().and_then(|status| status.disruption.as_ref()),
     ))
 }

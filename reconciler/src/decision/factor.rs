@@ -51,6 +51,7 @@ pub(super) fn plan(
         cluster,
         nodes: view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref).collect(),
         garage: input.factor.garage.as_ref().unwrap_or(&observation.garage),
+        failed_reads: input.failed_reads,
         members,
         has_templates: plan.rolling.as_ref().is_some_and(|rolling| rolling.members.is_some()),
         conflict: conflicts::conflicting(view).map(|busy| busy.what),

@@ -14,7 +14,7 @@ use super::federation::FederationInput;
 use super::gateways::GatewayInput;
 use super::guards::Guards;
 use crate::act::Action;
-use crate::observe::{KubernetesView, Observation};
+use crate::observe::{FailedReads, KubernetesView, Observation};
 use crate::operations::maintenance::{self, LiveObjects};
 use crate::operations::proof;
 use crate::operations::rollout::{Copied, PodName};
@@ -24,6 +24,7 @@ use crate::site::{self, SitePlan};
 /// What every reconcile reads, and what the process remembers.
 pub(crate) struct Input<'a> {
     pub(crate) observation: &'a Observation,
+    pub(crate) failed_reads: &'a FailedReads,
     /// The GarageCluster as it is stored.
     pub(crate) stored: &'a Value,
     pub(crate) settings: &'a site::Settings,

@@ -37,7 +37,14 @@ pub(super) fn redundancy(input: &Input<'_>, site: &Site) -> ProofDecision {
         content::due(cluster.content_token(), cluster.content_proof(), now).filter(|_| site.storage_tier);
     let after_scrubs = due.map(|due| Site { due: Some(due), ..site.clone() });
     let site = after_scrubs.as_ref().unwrap_or(site);
-    proof::step(site, &input.observation.garage, stored(cluster), now, &input.proof_settings())
+    proof::step_with_causes(
+        site,
+        &input.observation.garage,
+        input.failed_reads,
+        stored(cluster),
+        now,
+        &input.proof_settings(),
+    )
 }
 
 /// The scrubs depend on what the proof knows of the metadata.

@@ -6,6 +6,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::status::Time;
 use tokio::time::Instant;
 
+use super::failed_reads::{ByNode, separate};
 use super::fetch::{Limits, until};
 use super::garage::{Core, NodeState, Silence, Worker};
 use crate::garage::{Activity, Client, Database, Endpoint, Http, NodeInfo, Nodes, ScrubWorker, TableSizes};
@@ -13,17 +14,21 @@ use crate::garage::{Activity, Client, Database, Endpoint, Http, NodeInfo, Nodes,
 /// The databases of `nodes`, each given with the sizes on its metrics page. With `ask`, the Admin API supplies those that are missing.
 pub(super) async fn complete(
     client: &Client,
-    mut nodes: BTreeMap<NodeId, Option<TableSizes>>,
+    nodes: BTreeMap<NodeId, Option<TableSizes>>,
     infos: &BTreeMap<NodeId, NodeInfo>,
     ask: bool,
     limits: &Limits,
     end: Instant,
-) -> BTreeMap<NodeId, Database> {
-    let missing = nodes.iter().filter(|(_, sizes)| ask && sizes.is_none()).map(|(id, _)| *id);
-    let asks = missing.map(|id| async move { (id, client.table_sizes(id).await.ok()) }).collect();
-    nodes.extend(until(end, limits, asks).await);
-    let database = |id, sizes| Database { engine: infos.get(&id).and_then(engine), sizes };
-    nodes.into_iter().filter_map(|(id, sizes)| Some((id, database(id, sizes?)))).collect()
+) -> ByNode<Database> {
+    let missing: Vec<_> =
+        nodes.iter().filter(|(_, sizes)| ask && sizes.is_none()).map(|(id, _)| *id).collect();
+    let asks = missing.iter().copied().map(|id| async move { (id, client.table_sizes(id).await) }).collect();
+    let (asked, errors) = separate(missing, until(end, limits, asks).await);
+    let sizes = nodes.into_iter().filter_map(|(id, sizes)| Some((id, sizes?))).chain(asked);
+    (
+        sizes.map(|(id, sizes)| (id, Database { engine: infos.get(&id).and_then(engine), sizes })).collect(),
+        errors,
+    )
 }
 
 /// When the oldest bucket was created. Garage is asked only if a node has completed a scrub and one has a shared file system.

@@ -15,6 +15,7 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use super::failed_reads::{ByNode, FailedReads, separate};
 use super::garage::{
     BlockErrors, Core, GarageView, Health, NodeState, NotObserved, PeerView, Requests, Silence, Worker,
 };
@@ -66,10 +67,10 @@ pub async fn observe_garage(
     ask: Ask,
     limits: &Limits,
 ) -> GarageView {
-    Box::pin(observe_with_gateways(http, endpoints, &[], known, ask, limits)).await
+    Box::pin(observe_with_gateways(http, endpoints, &[], known, ask, limits)).await.0
 }
 
-/// The same for a site with gateways, of which only the metrics pages are read (O23).
+/// The same for a site with gateways, of which only the metrics pages are read (O23). It also returns why values are missing.
 pub(crate) async fn observe_with_gateways(
     http: &Http,
     endpoints: &[Endpoint],
@@ -77,7 +78,7 @@ pub(crate) async fn observe_with_gateways(
     known: Option<LayoutVersion>,
     ask: Ask,
     limits: &Limits,
-) -> GarageView {
+) -> (GarageView, FailedReads) {
     let start = Instant::now();
     let end = start + limits.pass;
     let sites: Vec<Site<'_>> = endpoints
@@ -90,17 +91,18 @@ pub(crate) async fn observe_with_gateways(
         })
         .collect();
 
-    let (answers, peers, pages) = tokio::join!(
+    let (answers, peers, (pages, metrics_pages)) = tokio::join!(
         first_trusted(&sites, known, ask, start + limits.failover, end),
         async { if ask.peer_views { Some(by_identity(&sites, limits, end, peer_view).await) } else { None } },
         async {
             if ask.metrics {
                 metrics(http, &[endpoints, gateways].concat(), limits, end).await
             } else {
-                BTreeMap::new()
+                (BTreeMap::new(), BTreeMap::new())
             }
         },
     );
+    let mut failed_reads = FailedReads { metrics_pages, ..FailedReads::default() };
 
     let mut view = match answers {
         Err(not_observed) => GarageView::not_observed(not_observed),
@@ -125,8 +127,8 @@ pub(crate) async fn observe_with_gateways(
                     *list = Err(Silence::Failed);
                 }
             }
-            let infos = answers.node_info.into_iter().flat_map(|multi| multi.0);
-            let infos: BTreeMap<_, _> = infos.filter_map(|(id, info)| Some((id, info.ok()?))).collect();
+            let (infos, unread) = node_infos(answers.node_info, &workers);
+            failed_reads.databases.extend(unread.into_iter().map(|(id, error)| (id, ("GetNodeInfo", error))));
             let rpc_timeouts = infos.iter().filter_map(|(id, info)| Some((*id, info.rpc_timeout?))).collect();
             // A page counts only for an identity that answers: another one may have started at its address.
             let answering = endpoints
@@ -135,7 +137,11 @@ pub(crate) async fn observe_with_gateways(
                 .filter(|id| workers.get(id).is_some_and(Result::is_ok))
                 .map(|id| (id, pages.get(&id).and_then(|page| page.sizes)))
                 .collect();
-            let databases = databases::complete(client, answering, &infos, ask.databases, limits, end).await;
+            let (databases, unread) =
+                databases::complete(client, answering, &infos, ask.databases, limits, end).await;
+            failed_reads
+                .databases
+                .extend(unread.into_iter().map(|(id, error)| (id, ("GetNodeStatistics", error))));
             let oldest_bucket = match &core {
                 Ok(core) if ask.databases => databases::oldest_bucket(client, core, &workers, end).await,
                 _ => None,
@@ -186,7 +192,20 @@ pub(crate) async fn observe_with_gateways(
         }
     }
     view.calls = sites.iter().map(|site| site.client.calls()).sum();
-    view
+    (view, failed_reads)
+}
+
+fn node_infos<T>(
+    answer: Option<Result<Multi<garage::NodeInfo>, Error>>,
+    nodes: &BTreeMap<NodeId, T>,
+) -> ByNode<garage::NodeInfo> {
+    match answer {
+        Some(Ok(infos)) => {
+            separate([], infos.0.into_iter().map(|(id, info)| (id, info.map_err(Error::Node))))
+        }
+        Some(Err(error)) => separate([], nodes.keys().map(|id| (*id, Err(error)))),
+        None => ByNode::default(),
+    }
 }
 
 /// Garage's worker variables of these nodes, each asked at its own endpoint.
@@ -248,7 +267,7 @@ struct Answers {
     core: Core,
     client: Client,
     workers: Result<Multi<Vec<Worker>>, Error>,
-    node_info: Option<Multi<crate::garage::NodeInfo>>,
+    node_info: Option<Result<Multi<garage::NodeInfo>, Error>>,
 }
 
 /// The first trustworthy endpoint, in the given order. An isolated endpoint is used only if there is no better one. Without
@@ -375,7 +394,7 @@ async fn ask_site(site: &Site<'_>, ask: Ask) -> Result<Answers, Refusal> {
         client.history(),
         client.list_workers(Nodes::All),
         async {
-            if ask.rpc_timeouts || ask.databases { client.node_info(Nodes::All).await.ok() } else { None }
+            if ask.rpc_timeouts || ask.databases { Some(client.node_info(Nodes::All).await) } else { None }
         },
     );
     // The fixed order keeps the message for the same problem stable across reconciles.
@@ -572,25 +591,20 @@ impl Page {
     }
 }
 
-/// The metrics pages that could be read. A page carries no identity that can be trusted more than the
+/// The metrics pages. A page carries no identity that can be trusted more than the
 /// endpoint's own, so only endpoints whose identity is known are asked.
-async fn metrics(
-    http: &Http,
-    endpoints: &[Endpoint],
-    limits: &Limits,
-    end: Instant,
-) -> BTreeMap<NodeId, Page> {
+async fn metrics(http: &Http, endpoints: &[Endpoint], limits: &Limits, end: Instant) -> ByNode<Page> {
     let asks = endpoints
         .iter()
         .filter_map(|endpoint| {
             let id = endpoint.node?;
             Some(async move {
                 let text = http.client(endpoint).metrics_page(endpoint.metrics.as_ref()).await;
-                (id, text.ok().and_then(|text| Page::read(&text)))
+                (id, text.and_then(|text| Page::read(&text).ok_or(Error::Malformed)))
             })
         })
         .collect();
-    until(end, limits, asks).await.into_iter().filter_map(|(id, page)| Some((id, page?))).collect()
+    separate(endpoints.iter().filter_map(|endpoint| endpoint.node), until(end, limits, asks).await)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 pub mod databases;
 pub mod evaluate;
+mod failed_reads;
 pub mod fetch;
 pub mod garage;
 pub mod kubernetes;
@@ -13,6 +14,7 @@ mod other_sites;
 pub(crate) mod peers;
 
 pub use crate::compat::items::judge;
+pub(crate) use failed_reads::FailedReads;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub(crate) use fetch::{answering, is_representative, observe_with_gateways};
 pub use garage::{

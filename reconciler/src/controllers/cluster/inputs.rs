@@ -14,11 +14,12 @@ use crate::decision::Input;
 use crate::decision::factor::FactorInput;
 use crate::decision::federation::FederationInput;
 use crate::decision::gateways::{self, GatewayInput};
-use crate::observe::Observation;
+use crate::observe::{FailedReads, Observation};
 use crate::operations::federation::Survey;
 
 pub(super) struct Reads {
     pub(super) observation: Observation,
+    pub(super) failed: FailedReads,
     pub(super) factor: FactorInput,
     pub(super) federation: Option<Reports>,
     pub(super) gateways: Option<GatewayReads>,
@@ -34,7 +35,7 @@ impl Reads {
         now: Timestamp,
     ) -> Self {
         let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-        let mut observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
+        let (mut observation, failed) = observe(shared, live.cluster.clone(), clock, now, memory).await;
         shared.metrics.observed(&namespace, &name, &observation.garage);
         shared.metrics.members(&namespace, &name, &observation.kubernetes);
         let factor = factor_io::read(shared, &mut observation, memory).await;
@@ -44,7 +45,7 @@ impl Reads {
         let survey = federation.as_ref().map(|it| &it.survey);
         let gateways =
             Box::pin(read_gateways(shared, live, &mut observation, survey, memory, Time::new(now))).await;
-        Self { observation, factor, federation, gateways }
+        Self { observation, failed, factor, federation, gateways }
     }
 
     pub(super) fn input<'a>(
@@ -56,6 +57,7 @@ impl Reads {
     ) -> Input<'a> {
         Input {
             observation: &self.observation,
+            failed_reads: &self.failed,
             stored: &live.raw,
             settings: &shared.settings.pools,
             timings: shared.timings(),

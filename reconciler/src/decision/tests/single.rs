@@ -162,3 +162,18 @@ fn a_hold_does_not_advise_releasing_a_member_without_disks() {
         assert_eq!(message.contains("follow DiskReplaced"), !is_advised, "{message}");
     }
 }
+
+#[test]
+fn the_remark_about_unread_counters_names_the_cause() {
+    let world = caught_up();
+    let mut scene = scene(&world);
+    scene.observation.garage.missed_writes.clear();
+    scene.failed_reads.metrics_pages =
+        scene.memory.identities.values().map(|id| (*id, crate::garage::Error::Timeout)).collect();
+    let decision = world.decide(&scene);
+    let condition = decision.published(DisruptionAllowed);
+    assert!(
+        condition.is_true() && condition.message.contains("(no answer in time), so a write"),
+        "{condition:?}"
+    );
+}

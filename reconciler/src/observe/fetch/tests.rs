@@ -475,3 +475,19 @@ async fn metrics_and_timeouts_are_read_only_where_asked_and_where_there() {
     assert_eq!(view.rpc_timeouts, BTreeMap::from([(node(1), Duration::from_secs(7))]));
     assert!(view.peer_views.is_none());
 }
+
+#[tokio::test]
+async fn a_missing_metrics_page_or_database_keeps_its_cause() {
+    let (a, b) = (Fake::start(1, 2).await, Fake::start(2, 2).await);
+    a.set("metrics", Reply::Body(200, "<html>".to_owned()));
+    b.set("metrics", Reply::Body(403, String::new()));
+    a.set(&format!("GetNodeStatistics?node={}", node(2)), Reply::Body(503, String::new()));
+    let ask = Ask { metrics: true, databases: true, ..Ask::default() };
+    let (view, failed) =
+        Box::pin(observe_with_gateways(&http(), &endpoints(&[&a, &b]), &[], None, ask, &limits())).await;
+    assert!(view.core.is_ok() && view.sync_rpc_errors.is_empty() && !view.databases.contains_key(&node(2)));
+    assert_eq!(failed.of_metrics_page(node(1)), " (sent a response that cannot be read)");
+    assert!(failed.of_metrics_page(node(2)).starts_with(" (answered HTTP 403"), "{failed:?}");
+    assert!(failed.of_database(node(2)).starts_with(" (GetNodeStatistics: answered HTTP 503"), "{failed:?}");
+    assert_eq!(failed.of_metrics_page(node(3)), "");
+}

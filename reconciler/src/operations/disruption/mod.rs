@@ -29,7 +29,7 @@ pub(crate) use placement::shared_machine;
 pub use crate::compat::items::disruption::Step;
 pub use crate::compat::items::is_judged;
 use crate::observe::kubernetes::ready_condition;
-use crate::observe::{KubernetesView, evaluate};
+use crate::observe::{FailedReads, KubernetesView, evaluate};
 use crate::operations::proof::{Facts, Timings};
 use crate::site;
 use crate::site::members::identity;
@@ -88,6 +88,15 @@ impl DisruptionDecision {
 
 /// N30: decides one reconcile. `previous` is the stored `status.disruption`.
 pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecision {
+    step_with_causes(input, &FailedReads::default(), previous)
+}
+
+/// As [`step`], with messages that say why a read has failed.
+pub(crate) fn step_with_causes(
+    input: &Input<'_>,
+    failed_reads: &FailedReads,
+    previous: Option<&Disruption>,
+) -> DisruptionDecision {
     let no = Condition::no;
     if let Some(why) = &input.no_spare {
         return DisruptionDecision {
@@ -121,7 +130,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
             "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
              not wipe a disk based on this condition, because it does not verify redundancy{}{}",
             if facts.federated && !facts.garage.other_sites.is_coordinated { NOT_COORDINATED } else { "" },
-            unread_counters(facts).unwrap_or_default()
+            unread_counters(facts, failed_reads).unwrap_or_default()
         );
         Condition::yes(Reason::AllCaughtUp, message)
     } else {
@@ -184,12 +193,13 @@ fn unasked(facts: &Facts<'_>) -> Option<String> {
 
 /// The remark for a True that lacks the counters of a node. It does not withhold the True, which would also stop the rollout that
 /// makes them readable.
-fn unread_counters(facts: &Facts<'_>) -> Option<String> {
+fn unread_counters(facts: &Facts<'_>, failed_reads: &FailedReads) -> Option<String> {
     let id = facts.local.iter().find(|id| !facts.garage.missed_writes.contains_key(id))?;
     Some(format!(
-        "; the counters of failed calls could not be read from the metrics page of node {}, so a write that missed a running node \
+        "; the counters of failed calls could not be read from the metrics page of node {}{}, so a write that missed a running node \
          is not noticed: check the metrics token and the Garage version",
-        id.short()
+        id.short(),
+        failed_reads.of_metrics_page(*id)
     ))
 }
 

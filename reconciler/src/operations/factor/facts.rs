@@ -8,7 +8,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::storage::start::Report;
 
-use crate::observe::{Core, GarageView, Observation, Role, evaluate};
+use crate::observe::{Core, FailedReads, GarageView, Observation, Role, evaluate};
 use crate::operations::proof::Timings;
 use crate::operations::rollout::{Copied, Pending};
 use crate::site::members::disk_check;
@@ -23,6 +23,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) nodes: Vec<&'a GarageNode>,
     /// What Garage reports, also while the other planners are not shown it.
     pub(crate) garage: &'a GarageView,
+    pub(crate) failed_reads: &'a FailedReads,
     /// The members, or why nothing may be done to them now.
     pub(crate) members: Result<Vec<Member>, String>,
     /// The templates of all workloads are those of the stored phase.

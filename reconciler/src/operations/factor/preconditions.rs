@@ -92,8 +92,9 @@ fn is_steady(facts: &Facts<'_>, core: &Core, running: &[(&Member, NodeId)]) -> R
         }
         if !facts.garage.sync_rpc_errors.contains_key(id) {
             return Err(format!(
-                "the metrics page of {} cannot be read, and only that shows a failed table sync",
-                member.name
+                "the metrics page of {} cannot be read{}, and only that shows a failed table sync",
+                member.name,
+                facts.failed_reads.of_metrics_page(*id)
             ));
         }
     }

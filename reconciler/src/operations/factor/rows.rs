@@ -11,11 +11,9 @@ use super::facts::{Facts, Member};
 use crate::observe::evaluate;
 
 fn read(facts: &Facts<'_>, id: NodeId) -> Result<Rows, String> {
-    let database = facts
-        .garage
-        .databases
-        .get(&id)
-        .ok_or_else(|| format!("node {} has not reported its table sizes", id.short()))?;
+    let database = facts.garage.databases.get(&id).ok_or_else(|| {
+        format!("node {} has not reported its table sizes{}", id.short(), facts.failed_reads.of_database(id))
+    })?;
     Ok(Rows { objects: database.sizes.objects, block_refs: database.sizes.block_refs })
 }
 

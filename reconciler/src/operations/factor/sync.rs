@@ -41,11 +41,9 @@ fn read(facts: &Facts<'_>, members: &[(&Member, NodeId)], version: LayoutVersion
             Workers::read(list).is_some_and(|it| it.tables.is_some() && it.metadata_queue.is_some())
         });
         let workers = workers.ok_or_else(|| format!("{name} has not listed its table workers"))?;
-        let failed = facts
-            .garage
-            .sync_rpc_errors
-            .get(id)
-            .ok_or_else(|| format!("the metrics page of {name} cannot be read"))?;
+        let failed = facts.garage.sync_rpc_errors.get(id).ok_or_else(|| {
+            format!("the metrics page of {name} cannot be read{}", facts.failed_reads.of_metrics_page(*id))
+        })?;
         let (mut errors, mut left) = (0u64, 0u64);
         for (table, kind, worker) in workers.iter().filter_map(of_table) {
             errors = errors.saturating_add(if kind == "sync" { worker.errors } else { 0 });

@@ -75,9 +75,10 @@ impl Evaluation<'_> {
             return Scan::Launch;
         }
         self.notes.waits_for = Some(format!(
-            "node {} to report its database engine and table sizes (if it never does and you have checked that its metadata is \
+            "node {} to report its database engine and table sizes{} (if it never does and you have checked that its metadata is \
              intact, {})",
             node.short(),
+            self.failed_reads.of_database(node),
             self.how_to_accept(&code)
         ));
         Scan::Wait

@@ -65,7 +65,7 @@ pub use workers::{REPAIRED_TABLES, Repair, Resync, Tables, Workers};
 
 use crate::act::Action;
 pub use crate::compat::items::proof::Step;
-use crate::observe::GarageView;
+use crate::observe::{FailedReads, GarageView};
 
 /// The proof's settings. The operator uses [`Settings::default`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -139,6 +139,18 @@ pub fn step(
     now: Time,
     settings: &Settings,
 ) -> ProofDecision {
+    step_with_causes(site, garage, &FailedReads::default(), previous, now, settings)
+}
+
+/// As [`step`], with messages that say why a read has failed.
+pub(crate) fn step_with_causes(
+    site: &Site,
+    garage: &GarageView,
+    failed_reads: &FailedReads,
+    previous: Option<&Redundancy>,
+    now: Time,
+    settings: &Settings,
+) -> ProofDecision {
     let timings = &settings.timings;
     let made_up_after = timings.anti_entropy + timings.quiet_period(timings.rpc_timeout);
     if !site.storage_tier {
@@ -165,7 +177,7 @@ pub fn step(
             made_up_after,
         };
     }
-    let mut evaluation = turns::Evaluation::new(&facts, settings, previous, coordination);
+    let mut evaluation = turns::Evaluation::new(&facts, failed_reads, settings, previous, coordination);
     evaluation.note_expiry(previous);
     evaluation.start();
     evaluation.apply_losses();

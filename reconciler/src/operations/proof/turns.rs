@@ -13,6 +13,7 @@ use super::federation::Coordinated;
 use super::timings::Timings;
 use super::{ProofDecision, Settings, condition, progress};
 use crate::act::Action;
+use crate::observe::FailedReads;
 
 /// Launches that a stage may use.
 pub(super) const MAX_LAUNCHES: i32 = 3;
@@ -21,6 +22,7 @@ pub(super) const MAX_LAUNCHES: i32 = 3;
 #[derive(Debug)]
 pub(super) struct Evaluation<'a> {
     pub(super) facts: &'a Facts<'a>,
+    pub(super) failed_reads: &'a FailedReads,
     pub(super) settings: &'a Settings,
     pub(super) timings: &'a Timings,
     pub(super) now: Time,
@@ -71,6 +73,7 @@ pub(super) enum Flow {
 impl<'a> Evaluation<'a> {
     pub(super) fn new(
         facts: &'a Facts<'a>,
+        failed_reads: &'a FailedReads,
         settings: &'a Settings,
         previous: Option<&Redundancy>,
         coordination: Coordinated,
@@ -82,6 +85,7 @@ impl<'a> Evaluation<'a> {
             .unwrap_or_default();
         Self {
             facts,
+            failed_reads,
             settings,
             timings: &settings.timings,
             now: facts.now,

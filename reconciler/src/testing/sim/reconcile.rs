@@ -26,7 +26,7 @@ use crate::decision::gateways::{GatewayInput, GatewayView};
 use crate::decision::guards::Guards;
 use crate::decision::{self, Answers, Decision, DryRun, Input, Need, Undecided};
 use crate::garage::ledger::Stored;
-use crate::observe::{BlockErrors, Observation, Partition, PeerView, WorkerState, evaluate};
+use crate::observe::{BlockErrors, FailedReads, Observation, Partition, PeerView, WorkerState, evaluate};
 use crate::operations::federation::probe::Probe;
 use crate::operations::federation::{Attempts, Sources, Survey};
 use crate::operations::gateways::Runs;
@@ -37,6 +37,7 @@ use crate::{site, status};
 /// What one reconcile reads. A test changes it to show what the world does not simulate.
 pub(crate) struct Scene {
     pub observation: Observation,
+    pub failed_reads: FailedReads,
     pub memory: site::Memory,
     pub timings: Timings,
     pub guards: Guards,
@@ -56,6 +57,7 @@ impl Scene {
     pub fn input(&self) -> Input<'_> {
         Input {
             observation: &self.observation,
+            failed_reads: &self.failed_reads,
             stored: &self.stored,
             settings: &self.settings,
             timings: self.timings.clone(),
@@ -138,6 +140,7 @@ impl World {
         Scene {
             memory: self.memory(&observation),
             observation,
+            failed_reads: FailedReads::default(),
             timings: Timings::default(),
             guards: Guards::default(),
             gateways: None,

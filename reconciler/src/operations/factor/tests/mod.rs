@@ -71,7 +71,11 @@ fn each_unmet_precondition_is_named_and_stops_nothing() {
             "its claim was deleted",
         ),
         (|w| w.members[0].changes_version = true, Reason::Waiting, "finish that upgrade first"),
-        (|w| w.garage.sync_rpc_errors.clear(), Reason::Waiting, "metrics page"),
+        (
+            |w| w.garage.sync_rpc_errors.clear(),
+            Reason::Waiting,
+            "metrics page of m0 cannot be read (could not connect)",
+        ),
         (
             |w| {
                 w.garage

@@ -181,6 +181,10 @@ impl World {
             cluster: &self.cluster,
             nodes: Vec::new(),
             garage: &self.garage,
+            failed_reads: &crate::observe::FailedReads {
+                metrics_pages: [(id(0), crate::garage::Error::Refused)].into(),
+                ..Default::default()
+            },
             members: Ok(self.members.clone()),
             has_templates: self.has_templates,
             conflict: None,
