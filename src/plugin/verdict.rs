@@ -124,7 +124,14 @@ mod tests {
             evaluate(&with(&json!({}), "NodeLocalOutOfService", status, reason, rest), Goal::Release)
         };
         assert!(matches!(at("OutOfService", "True", "SafeToService"), Verdict::Waiting(_)));
-        assert!(matches!(at("Restoring", "False", "Restoring"), Verdict::Waiting(_)));
+        for (phase, reason) in [
+            ("OutOfService", "Stopped"),
+            ("Terminating", "TerminationUnconfirmed"),
+            ("Waiting", "Refused"),
+            ("Restoring", "Restoring"),
+        ] {
+            assert!(matches!(at(phase, "False", reason), Verdict::Waiting(_)), "{reason}");
+        }
         assert!(matches!(at("Restoring", "False", "DifferentIdentity"), Verdict::Expected(_)));
         assert!(matches!(at("InService", "False", "InService"), Verdict::Reached(_)));
         assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Release), Verdict::Reached(_)));

@@ -160,7 +160,11 @@ pub fn release(site: &Site) -> Verdict {
             Verdict::Reached(c.map_or_else(|| "the member is back in service".to_owned(), words))
         }
         Some(s) => match c {
-            Some(c) if c.status == "True" => {
+            // Until the hold is in its next phase, the condition is that from before the release.
+            Some(c)
+                if c.status == "True"
+                    || s.phase != ServicePhase::Restoring && !cluster.spec.is_suspended() =>
+            {
                 Verdict::Waiting("the operator has not seen the release yet".to_owned())
             }
             c => match not_yet(site, c) {
