@@ -134,6 +134,11 @@ impl Parts {
         };
         append("memberRemoval", "removed", json!(past.removed), json!({ "acceptsRequests": false }));
         append("spentRequests", "replacedIdentities", json!(past.replaced_identities), json!({}));
+        if !past.kept_volumes.is_empty() {
+            let mut all = stored["keptVolumes"].as_object().cloned().unwrap_or_default();
+            all.extend(past.kept_volumes.iter().map(|(name, record)| (name.clone(), json!(record))));
+            self.records.insert("keptVolumes", Some(all.into()));
+        }
         if let Some(pool) = self.pool.as_mut().filter(|_| !past.group_members.is_empty()) {
             let have =
                 pool.fields.get("groupMembers").and_then(Value::as_array).into_iter().flatten().cloned();

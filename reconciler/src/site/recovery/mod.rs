@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, tag};
 use holdfast_crds::operations::removal::{MAX_REMOVED, RemovedMember};
+use holdfast_crds::operations::replace_disk::KeptRecord;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::reports::status::ServicePhase;
 use holdfast_crds::storage::claims::GroupMember;
@@ -44,7 +45,7 @@ pub struct Evidence {
 }
 
 /// The parts of the status that cannot be observed again.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Past {
     /// `status.memberRemoval.removed`.
@@ -53,7 +54,13 @@ pub struct Past {
     pub(crate) replaced_identities: Vec<NodeId>,
     /// `status.groupMembers`.
     pub(crate) group_members: Vec<GroupMember>,
+    /// `status.keptVolumes`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) kept_volumes: BTreeMap<String, KeptRecord>,
 }
+
+// The types of Kubernetes do not derive it, although a claim contains no floating-point number.
+impl Eq for Past {}
 
 impl Past {
     fn in_status(view: &KubernetesView) -> Self {
@@ -68,6 +75,7 @@ impl Past {
             removed: cluster.member_removal().map(|record| record.removed.clone()).unwrap_or_default(),
             replaced_identities,
             group_members: cluster.status.as_ref().map(|it| it.group_members.clone()).unwrap_or_default(),
+            kept_volumes: cluster.status.as_ref().map(|it| it.kept_volumes.clone()).unwrap_or_default(),
         }
     }
 

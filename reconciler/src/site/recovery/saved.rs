@@ -58,6 +58,7 @@ pub(super) fn lacking(mut saved: Past, known: &Past, input: &Input<'_>) -> Past 
         .removed
         .truncate(holdfast_crds::operations::removal::MAX_REMOVED.saturating_sub(known.removed.len()));
     saved.replaced_identities.retain(|id| !known.knows(*id) && !is_in_layout_on_record(*id, view));
+    saved.kept_volumes.retain(|name, _| !known.kept_volumes.contains_key(name));
     saved.group_members.retain(|it| {
         let exists = view.garage_nodes.as_ref().is_none_or(|nodes| nodes.contains_key(&it.garage_node));
         let is_removed = known.removed.iter().any(|removed| removed.member == it.garage_node);

@@ -513,3 +513,15 @@ fn only_a_pod_that_can_never_start_is_replaced_after_a_restore_without_secrets()
         assert_eq!(uids(&world, Kind::Pod), before, "{members:?}: a running Pod was deleted");
     }
 }
+
+#[test]
+fn the_kept_volumes_are_listed_again_after_a_prune() {
+    let kept = json!({"pv-1": {"site": "objects/site-a", "member": "site-a-storage-1", "claim": "data-site-a-storage-1-0",
+        "claimUid": "old", "replacedAt": "2026-11-30T00:00:00Z", "oneCopy": true}});
+    let mut world = Members::Group.settled();
+    world.edit(Kind::GarageCluster, "site-a", |it| it["status"]["keptVolumes"] = kept.clone());
+    world.settle();
+    prune(&mut world);
+    world.settle();
+    assert_eq!(world.get(Kind::GarageCluster, "site-a").unwrap()["status"]["keptVolumes"], kept);
+}
