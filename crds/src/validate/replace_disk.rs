@@ -7,7 +7,7 @@ use super::view::ClusterView;
 use super::{Lookup, Rule, claim_members, operations};
 use crate::ids::Quoted;
 use crate::operations::operation::{Kind, Start};
-use crate::operations::replace_disk::{DiskRequest, METADATA, Step};
+use crate::operations::replace_disk::{DiskRequest, METADATA, Record, Step};
 use crate::operations::requests::ReplaceRequest;
 
 /// V1 has refused a new value that is malformed.
@@ -42,13 +42,16 @@ pub(super) fn validate(
         let withdrawn = open.filter(|record| record.is_withdrawn(&cluster)).map(|record| {
             if record.is_being_swapped() {
                 format!(
-                    "{} stays out of service for its swap until you run `kubectl holdfast cancel`",
+                    "{} stays out of service for its swap until you run `kubectl holdfast cancel`, or confirm that its old disks \
+                     are in place; see the condition DiskReplaced",
                     record.member
                 )
             } else if record.step < Step::Release {
                 format!("this cancels the replacement of a disk of {}", record.member)
+            } else if record.step == Step::Refill {
+                ends_early(record)
             } else {
-                format!("{} was released on its new disks, so its replacement continues", record.member)
+                format!("{} was released on its new disks, so its replacement continues until it has its role", record.member)
             }
         });
         return Ok(spent.into_iter().chain(withdrawn).map(warn).collect());
@@ -62,5 +65,12 @@ pub(super) fn validate(
     if !may_be_deleted_member(new, &identity, lookup) {
         exact_identity(&identity, known_member(new, edit, &identity.pair, lookup)?, edit)?;
     }
-    Ok(Vec::new())
+    Ok(open.map(ends_early).map(warn).into_iter().collect())
+}
+
+fn ends_early(record: &Record) -> String {
+    format!(
+        "this ends the replacement of a disk of {} before its last proof; keep its old disks until FullyReplicated is True",
+        record.member
+    )
 }

@@ -145,7 +145,7 @@ impl<'a> Stored<'a> {
     }
 
     fn disk(&self) -> Option<Activity> {
-        const ADVICE: &str = "wait until DiskReplaced is True, or end it with `kubectl holdfast cancel`";
+        const ADVICE: &str = "wait until DiskReplaced is True, or end it with `kubectl holdfast cancel` or by removing its request";
         let Ok(record) = Record::of(self.cluster) else {
             let what = format!("the annotation {REPLACE_DISK} cannot be read");
             return Some(Activity::new(

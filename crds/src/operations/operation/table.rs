@@ -95,7 +95,7 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             Proof | ContentProof | Rebuild | Rollout | Gateways => STARTS,
             Hold => refused(REQUESTED).unless(SameMember),
             ReplaceIdentity => refused(REQUESTED).unless(SameMemberNotBegun),
-            ReplaceDisk => refused(BEGUN),
+            ReplaceDisk => refused(BEGUN).unless(LastProof),
             Removal => refused(RUNNING),
             Factor => refused(REQUESTED).unless(PhaseOfFactor),
             RpcSecret => refused(RUNNING).unless(AllRestarted),
@@ -171,9 +171,9 @@ impl Activity {
     }
 
     /// N70: whether a budget keeps every member from being evicted, also on a site that asks for no budget. A change of the RPC secret
-    /// stops all members anyway.
+    /// does so until it has restarted all members.
     pub fn blocks_evictions(&self) -> bool {
-        self.is_disruptive() && self.kind != Kind::RpcSecret
+        self.is_disruptive() && (self.kind != Kind::RpcSecret || self.needs_every_member())
     }
 }
 

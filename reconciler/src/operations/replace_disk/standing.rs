@@ -1,14 +1,17 @@
 //! Q3: what the request and the record of a site ask of the operator. Pure.
 
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_REQUEST;
-use holdfast_crds::operations::replace_disk::{DiskRequest, Record, Step};
+use holdfast_crds::operations::replace_disk::{DiskRequest, Question, Record, Step};
 use holdfast_crds::reports::conditions::{Condition, ReplaceDiskReason as Reason};
 use holdfast_crds::reports::status::Time;
 
 use super::backend::claims::kept::ONE_COPY;
-use super::{begin, requests, text};
+use super::{begin, next, requests, text};
 use crate::site_requests::Site;
 use crate::site_requests::request::Plan;
+
+/// A released member that has no role after this many seconds is not waited for once its request is gone.
+const RETURNS_WITHIN: i64 = 1800;
 
 /// What is to be worked on.
 #[derive(Debug, PartialEq)]
@@ -41,17 +44,22 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
             }
         }
         Some(record) if record.request.is_some() && !matches!(record.step, Step::Done | Step::Cancelled) => {
-            let may_turn_back = record.step < Step::Release || record.halted.is_some();
             if record.is_withdrawn(cluster) && record.is_being_swapped() {
-                let why = format!(
-                    "the request is gone, but somebody may be swapping the disks of {}. When the old ones are in place, run `kubectl \
-                     holdfast cancel{}`. To continue instead, restore the request",
-                    record.member,
-                    site.arguments()
-                );
-                return Standing::Stuck(Condition::no(Reason::Blocked, why));
+                let (question, value) = (Question::Swapped, next::answer(Question::Swapped, &record, None));
+                if !question.is_answered(cluster, &value) {
+                    let why = format!(
+                        "the request is gone, but somebody may be swapping the disks of {}. When the old ones are in place, run `kubectl \
+                         holdfast cancel{}`, or set the annotation {}={value}. To continue instead, restore the request",
+                        record.member,
+                        site.arguments(),
+                        question.key()
+                    );
+                    return Standing::Stuck(Condition::no(Reason::Blocked, why));
+                }
             }
-            if record.is_withdrawn(cluster) && may_turn_back {
+            // The last proof may need the member that the next request is about.
+            let is_superseded = new.is_some() && record.step == Step::Refill;
+            if (record.is_withdrawn(cluster) || is_superseded) && may_end(site, &record, now) {
                 return store(Some(begin::cancellation(site, &record, now).0));
             }
             if record.halted.is_some() {
@@ -71,6 +79,18 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
             store(Some(record.with(|it| it.request = None)))
         }
         record => Standing::Idle(outcome(site, record.as_ref())),
+    }
+}
+
+/// Whether a replacement that is no longer requested ends now. A member on new disks gets its role first, unless that is stuck.
+fn may_end(site: &Site, record: &Record, now: Time) -> bool {
+    let is_overdue = now.seconds_since(record.step_since) > RETURNS_WITHIN;
+    match record.step {
+        _ if record.halted.is_some() => true,
+        Step::Release => is_overdue,
+        Step::Replace => is_overdue && requests::withdraw(site, record).is_some(),
+        Step::Refill => !record.is_over(&site.cluster),
+        step => step < Step::Release,
     }
 }
 

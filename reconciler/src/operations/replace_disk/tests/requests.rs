@@ -65,7 +65,7 @@ fn a_revert_cancels_a_replacement_until_its_member_is_released() {
             (Step::Verify, Step::Cancel),
             (Step::NewDisks, Step::Cancel),
             (Step::Release, Step::Release),
-            (Step::Refill, Step::Refill),
+            (Step::Refill, Step::Cancel),
         ] {
             assert_eq!(
                 World::new(CLAIMS).replacing("", step).requesting(words).settled().record().step,
@@ -160,4 +160,31 @@ fn a_request_without_a_proof_does_not_wait_for_another_member_to_return() {
     let later =
         World { annotations: world.clone().apply(&refusal(true).unwrap()).annotations, ..World::new(CLAIMS) };
     assert_eq!(later.settled().reason(), Some(Reason::Blocked));
+}
+
+#[test]
+fn a_request_for_a_second_dead_disk_ends_a_replacement_that_has_only_its_last_proof_left() {
+    use holdfast_crds::operations::operation::{Kind, Start};
+    for (step, then) in [(Step::Refill, Step::Cancel), (Step::Replace, Step::Replace)] {
+        let mut world = World::new(CLAIMS).replacing("", step).with_down(2);
+        let admitted =
+            Start::of_member(Kind::ReplaceDisk, "n3", true).may_be_requested(&world.site().activities());
+        assert_eq!(admitted.is_ok(), step == Step::Refill);
+        world.annotations[key::REPLACE_DISK_REQUEST] = json!(format!("n3/{}", id(3)));
+        assert_eq!(world.settled().record().step, then);
+    }
+}
+
+#[test]
+fn git_alone_ends_the_wait_for_a_swap_and_for_a_member_that_does_not_start() {
+    let mut swapping = World::new(POOL).replacing("", Step::NewDisks).requesting(None);
+    assert_eq!(swapping.reason(), Some(Reason::Blocked));
+    swapping.annotations[Question::Swapped.key()] =
+        json!(answer(Question::Swapped, &swapping.record(), None));
+    assert_eq!(swapping.settled().record().step, Step::Cancel);
+
+    let released = World::new(CLAIMS).replacing("", Step::Release);
+    let stuck = released.with_record(|it| it.unwrap().at(Step::Release, at(-20)));
+    assert_eq!(stuck.clone().settled().record().step, Step::Release);
+    assert_eq!(stuck.requesting(None).settled().record().step, Step::Cancel);
 }
