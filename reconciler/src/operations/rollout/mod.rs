@@ -261,9 +261,12 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
     if let Some(why) = &facts.pools.refused {
         return Err((Reason::Refused, why.clone()));
     }
+    let stuck = stuck(members, &outdated, &step.record);
+    // No client loses anything with a member that does not run.
+    let no_spare = facts.no_spare.as_ref().filter(|_| stuck.is_none() || !is_requested(facts, &step.record));
     let rolls = !outdated.is_empty()
         && !facts.pools.by_hand
-        && facts.no_spare.is_none()
+        && no_spare.is_none()
         && is_requested(facts, &step.record);
     // The generation is not settled while its image is withheld: it has yet to be rolled out.
     if let Some(wait) = withheld.as_ref().filter(|_| !rolls) {
@@ -274,21 +277,22 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
         step.record.settled_nodes.clone_from(&facts.pools.written_nodes);
         return returned(facts, members, step);
     }
-    if facts.pools.by_hand {
+    let but_first = facts.pools.obstacle.as_ref().map(|why| format!(". For now, {why}")).unwrap_or_default();
+    if facts.pools.by_hand && facts.no_spare.is_none() {
         return Err((
             Reason::OnDelete,
             format!(
                 "{old}, and spec.updateStrategy leaves the restarts to you: delete their Pods one at a \
-                 time, each when DisruptionAllowed is True"
+                 time, each when DisruptionAllowed is True{but_first}"
             ),
         ));
     }
-    if let Some(why) = &facts.no_spare {
+    if let Some(why) = no_spare.or(facts.no_spare.as_ref().filter(|_| facts.pools.by_hand)) {
         return Err((
             Reason::OnDelete,
             format!(
                 "{old}, and {why}: delete their Pods one at a time, when clients can tolerate an \
-                 interruption"
+                 interruption{but_first}"
             ),
         ));
     }
@@ -306,7 +310,6 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
         step.wake_after = Some(SOON);
         return Err((Reason::RollingOut, format!("{old}: {} is restarting", restarted.member())));
     }
-    let stuck = stuck(members, &outdated, &step.record);
     let goes_first = |first: &&First| match stuck {
         Some((stuck, _)) => first.is_under_way && first.waits_for.as_ref() != Some(&stuck.pair),
         None => true,

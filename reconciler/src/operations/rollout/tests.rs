@@ -547,3 +547,16 @@ fn a_site_at_rest_and_a_rollout_that_waits_write_nothing() {
         assert_eq!((&again.record, &again.condition), (&first.record, &first.condition));
     }
 }
+
+#[test]
+fn an_outdated_pod_in_a_crash_loop_is_replaced_with_any_factor_unless_the_spec_says_on_delete() {
+    for by_hand in [false, true] {
+        let mut site = Site::new();
+        (site.no_spare, site.pools.by_hand) = (Some("factor 1 has one copy".to_owned()), by_hand);
+        site.change();
+        let member = &mut site.members()[1];
+        (member.runs, member.is_up, member.is_stuck) = (false, false, true);
+        assert_eq!(site.reconcile().delete.map(|pod| pod.name), (!by_hand).then(|| "pod-2".to_owned()));
+        assert_eq!(site.reconcile().delete, None);
+    }
+}
