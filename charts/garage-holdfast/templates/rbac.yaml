@@ -128,7 +128,7 @@ rules:
     resources: [pods]
     verbs: [get, list, watch, delete{{ if $members.manage }}, patch{{ end }}]
   {{- if and $members.manage (ne (toString $members.dryRunPods) "false") }}
-  # The Pods that check new disks, and a dry run that shows whether the next Pod of a member would be admitted.
+  # The Pods that check new disks or try images, and a dry run that shows whether the next Pod of a member would be admitted.
   - apiGroups: [""]
     resources: [pods]
     verbs: [create]
@@ -141,10 +141,10 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get{{ if $members.manage }}, create, update, delete{{ end }}]
-  # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
+  # The garage.toml that a Pod mounts determines its quorum and its S3 region. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [{{ if $members.manage }}list, watch, create, update, delete{{ else }}get{{ end }}]
+    verbs: [get{{ if $members.manage }}, list, watch, create, update, delete{{ end }}]
   {{- if $members.manage }}
   # Objects that the operator creates, and watches, only where it runs the members.
   - apiGroups: [apps]

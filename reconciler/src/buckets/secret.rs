@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::site::updates::running_config::setting;
 use holdfast_crds::buckets::names::{self, Credentials};
 use holdfast_crds::buckets::{
     BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material,
@@ -19,7 +20,7 @@ const ID_ENTRY: &str = "access-key-id";
 const SECRET_ENTRY: &str = "secret-access-key";
 
 /// Where clients reach a cluster.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Addresses {
     /// The URL of the S3 API. A handle may have none.
     pub s3: Option<String>,
@@ -28,6 +29,23 @@ pub(crate) struct Addresses {
     pub web_domain: Option<String>,
     /// The members have no web endpoint.
     pub is_web_disabled: bool,
+}
+
+impl Addresses {
+    /// B30: replaces the settings of the spec with those that most of these configurations have. In a tie, the first one wins.
+    pub(crate) fn as_running(&self, configurations: &[String]) -> Self {
+        let value = |text: &str, section: &str, key: &str| {
+            let lines = text.split_once(&format!("\n[{section}]"))?.1.split("\n[").next()?;
+            serde_json::from_str::<String>(setting(lines, key)?).ok()
+        };
+        let read =
+            |text: &String| Some((value(text, "s3_api", "s3_region")?, value(text, "s3_web", "root_domain")));
+        let all: Vec<_> = configurations.iter().filter_map(read).collect();
+        match all.iter().rev().max_by_key(|one| all.iter().filter(|other| other == one).count()).cloned() {
+            Some((region, web_domain)) => Self { region, web_domain, ..self.clone() },
+            None => self.clone(),
+        }
+    }
 }
 
 /// The text of an entry, without surrounding white space.

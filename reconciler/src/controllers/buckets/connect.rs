@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use kube::core::ObjectMeta;
 
-use super::{Kind, Shared};
+use super::{Kind, Shared, running};
 use crate::buckets::secret::{Addresses, entry};
 use crate::buckets::{Failure, may_clean_up, trust};
 use crate::controllers::admin::endpoint_client;
@@ -27,6 +27,8 @@ pub(super) struct Connection {
     pub clients: Vec<Client>,
     pub health: Health,
     pub addresses: Addresses,
+    /// The spec has other addresses than the Pods.
+    pub awaits_restart: bool,
 }
 
 impl Connection {
@@ -149,9 +151,15 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
     let (index, health) =
         best.ok_or_else(|| Failure::cluster(format!("the Admin API of GarageCluster {there} {why}")))?;
     clients[..=index].rotate_right(1);
-    let addresses =
-        addresses(if has_own_service(&named) { &named } else { &target }, &shared.settings.cluster_domain);
-    Ok(Connection { named, target, clients, health, addresses })
+    let serving = if has_own_service(&named) { &named } else { &target };
+    let declared = addresses(serving, &shared.settings.cluster_domain);
+    let running = if has_own_service(serving) {
+        Box::pin(running::configurations(shared, serving)).await?
+    } else {
+        Vec::new()
+    };
+    let addresses = declared.as_running(&running);
+    Ok(Connection { named, target, clients, health, awaits_restart: addresses != declared, addresses })
 }
 
 async fn handle_client(shared: &Shared, name: &Name, to: &ConnectTo) -> Result<Client, Failure> {

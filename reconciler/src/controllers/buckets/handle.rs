@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::connect::{parse, remote};
 use super::session::Session;
-use super::{Kind, Shared, lock};
+use super::{Kind, Shared, lock, triggers};
 use crate::buckets::pace::{Need, Priority};
 use crate::buckets::{Failure, set_condition};
 
@@ -34,22 +34,13 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
         Session::enter(shared, name, (Kind::Handle, name), |_| Need::alone(Priority::Edit)).await;
     // The spec contains the addresses that generated Secrets show.
     if session.follow((cluster.metadata.uid.clone(), cluster.metadata.generation)) {
-        shared.decide(|catalog| {
-            catalog
-                .buckets
-                .iter()
-                .filter(|(_, one)| one.cluster() == *name)
-                .for_each(|(one, _)| shared.enqueue(Kind::Bucket, one));
-            catalog
-                .keys
-                .iter()
-                .filter(|(_, one)| one.cluster() == *name)
-                .for_each(|(one, _)| shared.enqueue(Kind::Key, one));
-        });
+        triggers::of_cluster(shared, name);
         shared.enqueue(Kind::Unowned, name);
     }
     if !is_handle {
-        return Ok(None);
+        // B30: a new connection notices when the members have restarted with other addresses.
+        let is_settled = session.connect().await.is_ok_and(|it| !it.awaits_restart);
+        return Ok((!is_settled).then_some(NOT_READY));
     }
     let (phase, condition, next) =
         match session.connect().await.and_then(|connection| connection.check_quorum()) {

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::connect::Connection;
 use crate::buckets::evidence::{Ledger, Subject};
+use crate::buckets::secret::Addresses;
 use crate::buckets::{Failure, Listing, import};
 use crate::garage::Error;
 use crate::garage::buckets::{BucketInfo, Call, KeyBucket, KeyInfo, Reply};
@@ -22,6 +23,8 @@ pub(super) struct Memory {
     /// The UID and generation of the GarageCluster that objects were last reconciled against.
     pub generation: Option<(Option<String>, Option<i64>)>,
     pub connection: Option<(Instant, Result<Arc<Connection>, Failure>)>,
+    /// Those of the last connection that was made.
+    pub addresses: Option<Addresses>,
     pub lists: HashMap<&'static str, (Instant, Listing)>,
     /// The lists were read from a cluster that was not whole.
     pub is_doubted: bool,

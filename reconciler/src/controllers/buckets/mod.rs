@@ -25,6 +25,7 @@ mod records;
 mod recovery;
 mod revocation;
 mod rotation;
+mod running;
 mod secret;
 mod session;
 mod triggers;

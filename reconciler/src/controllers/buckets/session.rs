@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::connect::{Connection, connect};
 use super::gate::{Gate, Hold, Turn};
 use super::memory::{BUCKETS, KEYS, LEDGER, Memory};
-use super::{Kind, Shared, lock};
+use super::{Kind, Shared, lock, triggers};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::pace::{self, Need, Priority};
@@ -273,6 +273,13 @@ impl<'a> Session<'a> {
         if let Ok(connection) = &connection {
             let named = &connection.named.metadata;
             memory.generation.get_or_insert_with(|| (named.uid.clone(), named.generation));
+            match memory.addresses.replace(connection.addresses.clone()) {
+                Some(before) if before != connection.addresses => {
+                    triggers::of_cluster(self.shared, &self.cluster);
+                }
+                None if connection.awaits_restart => self.shared.enqueue(Kind::Handle, &self.cluster),
+                _ => {}
+            }
         }
         memory.connection = Some((Instant::now(), connection.clone()));
         connection

@@ -82,6 +82,16 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
     grants_of(shared, directory, key);
 }
 
+/// Enqueues every bucket and key of a cluster.
+pub(super) fn of_cluster(shared: &Shared, cluster: &Name) {
+    shared.decide(|directory| {
+        let buckets = directory.buckets.iter().filter(|(_, one)| one.cluster() == *cluster);
+        buckets.for_each(|(name, _)| shared.enqueue(Kind::Bucket, name));
+        let keys = directory.keys.iter().filter(|(_, one)| one.cluster() == *cluster);
+        keys.for_each(|(name, _)| shared.enqueue(Kind::Key, name));
+    });
+}
+
 /// Enqueues the objects of a cluster that may be waiting for a confirmation.
 pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     fn of<K: Indexed>(shared: &Shared, directory: &Directory, kind: Kind, cluster: &Name) {
