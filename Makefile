@@ -183,7 +183,7 @@ soak-clients:
 	tests/suite.sh traffic clients claims snapshots
 
 soak-sites:
-	tests/suite.sh site operate protection writes flux
+	tests/suite.sh site small_site operate protection writes flux
 
 soak-buckets:
 	tests/suite.sh admission buckets access

@@ -12,6 +12,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_reconciler::controller_runtime::lease::{Election, Timing};
 use holdfast_reconciler::controllers::cluster::{self, Settings};
 use holdfast_reconciler::controllers::{Context, buckets};
+use holdfast_reconciler::garage;
 use holdfast_reconciler::site;
 use holdfast_reconciler::site_objects::caches;
 use holdfast_webhook::{CachedNodes, CertSlot, Config, KubeLookups, Server};
@@ -29,6 +30,9 @@ use crate::cli::{CertsSource, ServeArgs};
 use crate::metrics::Observable;
 use crate::traces::{Pod, Traces};
 use crate::{fail, logging};
+
+/// How long the process waits for an open change of the layout before it exits. The kubelet allows no more.
+const SAVING: Duration = Duration::from_secs(30);
 
 /// How long everything may take to end after the signal: below the chart's grace period of 30 s.
 const SHUTDOWN: Duration = Duration::from_secs(25);
@@ -57,6 +61,14 @@ pub fn main(args: Box<ServeArgs>) -> ExitCode {
             ExitCode::FAILURE
         }
     };
+    if garage::is_saving() {
+        tracing::info!("waiting until Garage has saved its layout");
+        if runtime.block_on(async { tokio::time::timeout(SAVING, garage::saved()).await }).is_err() {
+            tracing::warn!(
+                "Garage has not answered a change of its layout; the next leader checks the outcome"
+            );
+        }
+    }
     if let Some(traces) = traces {
         traces.finish();
     }

@@ -23,7 +23,7 @@ use crate::site::problem::{Condition, Problem};
 use crate::site::recovery::Recovery;
 use crate::site::report::{condition, node_status, snapshot_status, status};
 use crate::site::resources::secrets::{self, Ready};
-use crate::site::resources::{clients, eviction, objects, owners};
+use crate::site::resources::{clients, eviction, foreign_service, objects, owners};
 use crate::site::runtime::connect::{self, Apart};
 use crate::site::runtime::{disk_check, layout, lifecycle_guard, speed, workers};
 use crate::site::updates::{
@@ -159,7 +159,8 @@ struct Planner<'a> {
     recovery: Recovery<'a>,
     /// The members that do not see each other.
     apart: Vec<Apart<'a>>,
-    /// Why no member is started and no role is assigned: another operator is at work, or the records are being restored.
+    /// Why no member is started and no role is assigned: another operator is at work, the records are being restored, or the
+    /// members would get the clients of another Garage.
     pauses: Vec<Problem>,
     now: Timestamp,
 }
@@ -176,6 +177,7 @@ impl<'a> Planner<'a> {
         let mut pauses = condition::external_operations(cluster, &declared.records);
         pauses.extend(members.external_operations());
         pauses.extend(recovery.pause());
+        pauses.extend(foreign_service::pause(&input.observation.kubernetes));
         let apart = connect::apart(&members.roster, input);
         Self { input, cluster, declared, members, recovery, apart, pauses, now }
     }
@@ -192,12 +194,7 @@ impl<'a> Planner<'a> {
     fn disk_check(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster) = (&self.declared.site, &self.members.roster);
         if self.recovery.pause().is_none() {
-            step.actions.extend(disk_check::publish(
-                site,
-                roster,
-                &self.input.observation.kubernetes,
-                problems,
-            ));
+            step.actions.extend(disk_check::publish(site, roster, self.input.observation, problems));
         }
         if self.may_start() {
             disk_check::recheck(site, roster, self.input, &mut step.actions);
@@ -268,6 +265,7 @@ impl<'a> Planner<'a> {
     fn condition(&self, problems: Vec<Problem>) -> Condition {
         let (site, roster, observation) = (&self.declared.site, &self.members.roster, self.input.observation);
         let mut condition = condition::from_problems(problems, roster.all.len());
+        foreign_service::note(&mut condition, &observation.kubernetes);
         condition::note_untested(&mut condition, &observation.garage);
         condition::note_outdated(&mut condition, roster);
         lifecycle_guard::note(&mut condition, site, roster, self.input, self.now);

@@ -19,7 +19,10 @@ use serde::Deserialize;
 
 use super::postpone::TERMINATION_LOG;
 use super::switch_layout::{FILE as LAYOUT, MARKER};
-use crate::disks::read::{any, at, has, has_blocks, has_database, identity, if_present, is_open};
+use crate::disks::read::{
+    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, any, at, has, has_blocks, has_database, identity,
+    if_present, is_open,
+};
 
 /// What the check keeps in the metadata directory.
 const MEMORY: &str = "holdfast-start.json";
@@ -133,7 +136,28 @@ fn read(args: &Args) -> io::Result<Disks> {
     } else {
         Content::Empty
     };
+    disks.foreign_data = foreign_data(args)?;
     Ok(disks)
+}
+
+/// The name and the marker of a data disk that should be new, but has blocks. Without its record, Garage accepts any marker.
+fn foreign_data(args: &Args) -> io::Result<Option<(String, String)>> {
+    let read = |path: PathBuf| {
+        io::Result::Ok(
+            if_present(&path, fs::read(&path))?.map(|it| String::from_utf8_lossy(&it).into_owned()),
+        )
+    };
+    if has(&args.metadata_dir, DATA_LAYOUT)? {
+        return Ok(None);
+    }
+    let Some(earlier) = read(args.metadata_dir.join(REPLACED_DATA_LAYOUT))? else { return Ok(None) };
+    for directory in &args.data_dirs {
+        let marker = read(directory.join(DATA_MARKER))?.unwrap_or_default();
+        if (marker.is_empty() || !earlier.contains(&marker)) && has_blocks(directory)? {
+            return Ok(Some((directory.file_name().unwrap_or_default().display().to_string(), marker)));
+        }
+    }
+    Ok(None)
 }
 
 /// The tags of each role in the current version. Garage ignores a layout that it cannot read, and so does the check.
@@ -321,5 +345,19 @@ mod tests {
         assert!(pod.start("objects").refusal.unwrap().contains("another process"));
         drop(file);
         assert_eq!(pod.start("objects").refusal, None);
+    }
+
+    #[test]
+    fn a_new_data_disk_with_the_blocks_of_another_member_is_refused() {
+        let pod = Pod::with_a_member();
+        pod.write("metadata/data_layout.replaced", b"\xd9\x40c0ffee\xff");
+        assert_eq!(pod.start("objects").refusal, None);
+        pod.write(&format!("second/0a/0b/0a0b{}.zst", "0".repeat(60)), "x");
+        pod.write("second/garage-marker", "c0ffee");
+        assert_eq!(pod.start("objects").refusal, None, "it is the member's own disk");
+        pod.write("second/garage-marker", "decade");
+        assert!(pod.start("objects").refusal.unwrap().contains("its disk second should be new"));
+        pod.write("metadata/data_layout", "decade");
+        assert_eq!(pod.start("objects").refusal, None, "Garage has accepted it, and checks it from now on");
     }
 }

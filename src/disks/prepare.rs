@@ -1,7 +1,7 @@
 //! H20, H46: checks and prepares the directories of a member.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use super::change::{NODE_KEY, create, databases, move_entry, require, require_stopped, space, sync};
-use super::read::{at, has, has_blocks, has_database, if_present};
+use super::read::{
+    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, at, has, has_blocks, has_database, if_present,
+};
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::Step;
 
 const MARKER: &str = ".garage-volume-id";
@@ -33,7 +35,10 @@ pub fn run(step: &Step, node: &str, now: Timestamp, lines: &mut Vec<String>) -> 
         Step::RequireDisk(path) => require_disk(path, node),
         Step::RequireUnused(path) => require(
             !was_used(path.as_ref())?,
-            format_args!("{path} contains files of Garage, so it is not a new disk."),
+            format_args!(
+                "{path} contains files of Garage, so it is not a new disk. A proof would delete its blocks. Mount an empty disk, \
+                 or see 'A data disk stays' in the manual."
+            ),
         ),
         Step::Create(path) => create(path.as_ref()),
         Step::Chown { path, user, group } => {
@@ -49,11 +54,7 @@ pub fn run(step: &Step, node: &str, now: Timestamp, lines: &mut Vec<String>) -> 
             }
             Ok(())
         }
-        Step::ForgetData(path) => {
-            let record = Path::new(path).join("data_layout");
-            if_present(&record, fs::remove_file(&record))?;
-            sync(path.as_ref())
-        }
+        Step::ForgetData(path) => forget_data(path.as_ref()),
         Step::MoveDatabase(path) => {
             let aside = move_database(path.as_ref(), now)?;
             lines.push(format!("The database is now in {}", aside.display()));
@@ -71,10 +72,22 @@ pub fn run(step: &Step, node: &str, now: Timestamp, lines: &mut Vec<String>) -> 
     }
 }
 
+/// The member may go back to any of its earlier disks, so their records stay.
+fn forget_data(metadata: &Path) -> io::Result<()> {
+    let (record, earlier) = (metadata.join(DATA_LAYOUT), metadata.join(REPLACED_DATA_LAYOUT));
+    let Some(bytes) = if_present(&record, fs::read(&record))? else { return Ok(()) };
+    let opened = File::options().create(true).append(true).open(&earlier);
+    opened
+        .and_then(|mut it| it.write_all(&bytes).and_then(|()| it.sync_all()))
+        .map_err(|error| at(&earlier, &error))?;
+    fs::remove_file(&record).map_err(|error| at(&record, &error))?;
+    sync(metadata)
+}
+
 fn was_used(directory: &Path) -> io::Result<bool> {
     Ok(has(directory, ".")?
         && (has(directory, NODE_KEY)?
-            || has(directory, "garage-marker")?
+            || has(directory, DATA_MARKER)?
             || has_database(directory)?
             || has_blocks(directory)?))
 }

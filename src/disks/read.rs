@@ -8,6 +8,12 @@ use holdfast_crds::ids::NodeId;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
+/// Garage's record of its data directories, in the metadata directory. It contains the text of the marker in each of them.
+pub const DATA_LAYOUT: &str = "data_layout";
+pub const DATA_MARKER: &str = "garage-marker";
+/// Those records from before each replacement of a data disk, one after the other.
+pub const REPLACED_DATA_LAYOUT: &str = "data_layout.replaced";
+
 /// The database of each engine.
 const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];
 /// The files on which LMDB and SQLite hold a lock while a database is open.

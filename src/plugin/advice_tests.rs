@@ -313,3 +313,34 @@ fn every_command_in_the_manual_and_in_a_message_is_known_to_the_parser() {
     assert!(seen > 100, "{seen}");
     assert_eq!(wrong, [""; 0]);
 }
+
+#[test]
+fn no_next_step_advises_a_hold_or_a_replacement_that_the_factor_forbids() {
+    let mut advised = 0;
+    for (entry, name) in TABLE.iter().flat_map(|entry| [(entry, IN_A_POOL), (entry, ON_CLAIMS)]) {
+        for factor in 1..=3 {
+            let with_factor = |mut site: Site| {
+                site.cluster.spec.replication = serde_json::from_value(json!({"factor": factor})).unwrap();
+                site
+            };
+            let troubled = with_factor(reporting(name, entry.condition.as_str(), entry.reason, name));
+            let next =
+                report(&troubled.cluster, &troubled.nodes).conditions.remove(0).next.unwrap_or_default();
+            let stops = |it: &&str| {
+                (it.starts_with("hold ") || it.starts_with("replace-disk ")) && !it.contains("--cancel")
+            };
+            for command in commands(&next).filter(stops) {
+                let runs = ["MemberFails", "ScrubFailed"].contains(&entry.reason);
+                let hold = if runs { request::hold } else { request::hold_unverified };
+                let refusal = hold(&with_factor(site(name, &json!({}), &json!({}))), name).err();
+                assert!(
+                    refusal.is_none(),
+                    "{} advises `{command}` with factor {factor}: {refusal:?}",
+                    entry.reason
+                );
+                advised += 1;
+            }
+        }
+    }
+    assert!(advised > 20, "{advised}");
+}

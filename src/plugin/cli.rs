@@ -272,6 +272,9 @@ pub enum Command {
   # Print the script for a new data disk
   kubectl holdfast disk -n objects site-a fast/kn-2 --new data
 
+  # The same if the first of two data disks stays
+  kubectl holdfast disk -n objects site-a fast/kn-2 --new data --keep data-0
+
   # Prepare new metadata and data disks on a Node without a shell
   kubectl holdfast disk -n objects site-a fast/kn-2 --new all --job | kubectl create -f -")]
     #[command(override_usage = "kubectl holdfast disk [OPTIONS] --new <NEW> [CLUSTER] <MEMBER>")]
@@ -282,6 +285,10 @@ pub enum Command {
         /// What was replaced
         #[arg(long, value_enum)]
         new: crate::backend::disk::NewDisks,
+        /// This data disk stays, and is the member's own: its directory, or data, data-0 and so on (repeatable). Any other that
+        /// Garage has used is refused
+        #[arg(long, value_name = "DISK")]
+        keep: Vec<String>,
         /// Allow this directory of the pool to be on the system disk (repeatable)
         #[arg(long, value_name = "DIRECTORY")]
         allow_system_disk: Vec<String>,

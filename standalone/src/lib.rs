@@ -38,6 +38,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::garage;
 use holdfast_reconciler::operations::proof::Timings;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -177,7 +178,11 @@ pub fn missing_blocks(args: &cli::MissingBlocks) -> ExitCode {
 fn finish(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
-        Ok(runtime) => runtime.block_on(command),
+        Ok(runtime) => {
+            let ended = runtime.block_on(command);
+            runtime.block_on(let_garage_save());
+            ended
+        }
         Err(error) => Err(Failure::error(format!("the runtime could not be started: {error}"))),
     };
     match ended {
@@ -188,6 +193,17 @@ fn finish(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
                 eprintln!("error: {}", failure.what);
             }
             ExitCode::from(failure.code)
+        }
+    }
+}
+
+/// G72: an exit would hang up on Garage, and could leave its layout file empty.
+async fn let_garage_save() {
+    if garage::is_saving() {
+        eprintln!("Waiting until Garage has saved its layout. Press Ctrl-C only if that node is down.");
+        tokio::select! {
+            () = garage::saved() => {}
+            _ = tokio::signal::ctrl_c() => {}
         }
     }
 }

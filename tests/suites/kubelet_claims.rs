@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::steps::{Admin, Result, WITHIN, eventually};
+use crate::steps::{Admin, Result, WITHIN, eventually, manual};
 use holdfast_tests::bed::kubelets::{Kubelets, SANDBOX_IMAGE, Setup};
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
@@ -49,6 +49,7 @@ struct Scenario {
 pub fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
+        test!(Ci, a_mistyped_image_permits_no_drain),
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
         test!(Ci, the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
         test!(Ci, the_new_volumes_are_refilled_and_no_request_has_failed),
@@ -66,6 +67,7 @@ pub fn suite() -> Suite {
 pub fn unattended() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, the_example_comes_up_and_serves_clients_through_its_service),
+        test!(Soak, the_manual_starts_the_site_without_the_operator_and_its_image),
         test!(Soak, a_disk_is_replaced_under_load_after_one_apply),
         test!(Soak, a_rebuild_of_three_members_ends_although_its_plugin_is_killed_in_the_first_turn),
     ])
@@ -169,6 +171,61 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     .await?;
     let moved = admin.member_on("kn-2").await?;
     *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, moved });
+    Ok(())
+}
+
+async fn a_mistyped_image_permits_no_drain(_: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let (admin, image) = (&scenario.admin, &scenario.admin.site.image);
+    let trials = r"get pods -o jsonpath={.items[*].metadata.annotations.garage\.rajsingh\.info/image-trial}";
+    // The second is another name for the image that the Nodes have. The quota has room for one trial at a time.
+    for (next, outcome, count) in
+        [(image.replace("garage", "Garage"), "Failed", 1), (format!("docker.io/{image}"), "Passed", 3)]
+    {
+        admin.edit(json!({"image": next})).await?;
+        eventually("the image is tried", async || {
+            let all = admin.kubectl(trials).await?;
+            if all.matches(outcome).count() >= count { Ok(()) } else { Err(all.into()) }
+        })
+        .await?;
+        assert!(outcome == "Passed" || admin.eviction_is_refused(&scenario.moved).await?);
+    }
+    admin.edit(json!({"image": image})).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_manual_starts_the_site_without_the_operator_and_its_image(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let (admin, operator) = (&scenario.admin, format!("kubectl -n {NAMESPACE}"));
+    bed.shell(&format!("{operator} scale deployment --all --replicas=0 && {operator} wait pods --all --for=delete --timeout=5m")).await?;
+    admin.kubectl("set image statefulsets --all holdfast-check-disks=gone:1").await?;
+    admin.kubectl("delete pods --all --timeout=5m").await?;
+    eventually("the new Pods wait", async || {
+        admin.kubectl("get pods site-a-storage-0-0 site-a-storage-1-0 site-a-storage-2-0").await
+    })
+    .await?;
+    let steps = manual("without-the-operator.md", "Start the site")?;
+    bed.shell(&steps[0]).await?;
+    eventually("the members are connected", async || {
+        bed.shell(&steps[1]).await?;
+        bed.shell(&steps[2]).await?;
+        Ok(scenario.load.verify().await?)
+    })
+    .await?;
+    bed.shell(&manual("without-the-operator.md", "Override the disk check")?[0]).await?;
+    assert!(
+        admin.kubectl("get configmap site-a-disk-check -o yaml").await?.contains(r#""allowed":["CODE"]"#)
+    );
+
+    bed.shell(&format!("{operator} scale deployment --all --replicas=1")).await?;
+    eventually("the templates have the check again", async || {
+        let names = admin.kubectl("get statefulsets -o jsonpath={..initContainers[*].name}").await?;
+        if names.matches("holdfast-check-disks").count() == 3 { Ok(()) } else { Err(names.into()) }
+    })
+    .await?;
+    admin.site.wait_up_within(&bed, WITHIN).await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 

@@ -36,6 +36,7 @@ mod rollouts;
 mod service;
 mod service_faults;
 mod site;
+mod small_site;
 mod smoke;
 mod snapshots;
 mod soak;
@@ -67,6 +68,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("service_faults", service_faults::suite()),
         ("rolling_rebuild", rolling_rebuild::suite()),
         ("buckets", buckets::suite()),
+        ("small_site", small_site::suite()),
         ("content", content::suite()),
         ("restore", restore::suite()),
         ("removal", removal::suite()),

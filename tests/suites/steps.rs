@@ -225,3 +225,15 @@ impl Admin {
         eventually("every object is read back", async || Ok(load.verify().await?)).await.map(drop)
     }
 }
+
+/// The shell blocks of a section of the manual, each as a script that stops at an error.
+pub fn manual(page: &str, heading: &str) -> Result<Vec<String>> {
+    let text = std::fs::read_to_string(holdfast_tests::bed::tools::workspace().join("docs/src").join(page))?;
+    let section =
+        text.split("\n## ").find(|it| it.starts_with(heading)).ok_or("the manual has no such section")?;
+    Ok(section
+        .split("```sh\n")
+        .skip(1)
+        .filter_map(|rest| Some(format!("set -e\n{}", rest.split_once("```")?.0)))
+        .collect())
+}

@@ -202,6 +202,10 @@ pub mod annotation {
             GATEWAY_DATA_MARKER = "gateway-data-marker";
             /// On a gateway's Pod that has had clients: its UID and the restart count of the process that got them.
             GATEWAY_ADMITTED = "gateway-admitted";
+            /// The same on a member's Pod.
+            MEMBER_ADMITTED = "member-admitted";
+            /// On a running Pod: whether its Node could pull the images of its successor.
+            IMAGE_TRIAL = "image-trial";
             /// On a ConfigMap: its name without the content's hash.
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// On a claim: the UID of the GarageNode that it was created for.

@@ -6,6 +6,7 @@ pub mod federation;
 pub mod gateways;
 pub mod operation;
 pub mod rebuild;
+pub mod remedies;
 pub mod removal;
 pub mod replace_disk;
 pub mod requests;

@@ -11,6 +11,7 @@ use super::{
 use crate::ids::{MemberName, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
 use crate::operations::operation::{Kind, Start};
+use crate::operations::remedies::Remedy;
 use crate::operations::requests::{
     Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
 };
@@ -334,13 +335,15 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
         .map(|why| format!("spec.replication.factor {factor} with consistencyMode {} {why}", Quoted(mode)));
     let running = cluster.running.as_ref();
     let Some(why) = of_spec.or_else(|| running?.needs_every_node(mode)) else { return Ok(()) };
-    let next = match running.map_or(factor, |running| running.replication_factor.min(factor)) {
-        2 if acknowledge.new.is_some() => return Ok(()),
-        2 => {
+    let next = match cluster.remedies().permit(Remedy::Rescue) {
+        true if acknowledge.new.is_some() => return Ok(()),
+        true => {
             "if the member is already down, use kubectl holdfast hold --unverified; if it is running, stop the clients and \
-             Garage manually"
+             Garage manually (see 'Work on a disk with downtime' in the manual)"
         }
-        _ => "stop the clients and Garage before you work on the node",
+        false => {
+            "stop the clients and Garage before you work on the node (see 'Work on a disk with downtime' in the manual)"
+        }
     };
     Err(edit.about().refuse(
         Rule::V9,

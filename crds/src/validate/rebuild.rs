@@ -10,6 +10,7 @@ use crate::names::annotation::cluster::REBUILD;
 use crate::operations::operation::{Kind, Start};
 use crate::operations::rebuild::check::{self, Target};
 use crate::operations::rebuild::{self, State};
+use crate::operations::remedies::{Remedies, Remedy};
 use crate::operations::requests::RequestKind;
 use crate::storage::claims::Volumes;
 
@@ -25,6 +26,11 @@ pub struct Progress {
 }
 
 impl ClusterView<'_> {
+    pub(super) fn remedies(&self) -> Remedies {
+        let is_federated = self.follower || self.remote_clusters || self.other_sites;
+        Remedies::new(self.factor, &self.consistency_mode, self.running.as_ref(), is_federated)
+    }
+
     /// The state of its rolling rebuild.
     pub fn rebuild(&self) -> State {
         state(self, self)
@@ -80,12 +86,13 @@ pub(super) fn needs_site<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(&'r
 }
 
 /// What a refusal by V24 or V26 adds: how to request the rebuild, or why the request that is set does not count.
-pub(super) fn advice(new: &ClusterView<'_>) -> &'static str {
-    if token(new).is_some() {
-        "; for another rolling rebuild, give the annotation rebuild a new token, because its token is spent"
+pub(super) fn advice(new: &ClusterView<'_>) -> String {
+    let request = if token(new).is_some() {
+        "give the annotation rebuild a new token for another rolling rebuild, because its token is spent"
     } else {
-        "; or request a rolling rebuild with `kubectl holdfast rebuild`"
-    }
+        "request a rolling rebuild with `kubectl holdfast rebuild`"
+    };
+    format!("; or {}", new.remedies().advise(Remedy::Rebuild, request))
 }
 
 pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lookup) -> Findings {

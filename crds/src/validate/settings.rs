@@ -3,6 +3,7 @@
 use super::about::{About, Findings};
 use super::view::ClusterView;
 use super::{Fact, Lookup, Rule, rebuild};
+use crate::operations::remedies::Remedy;
 use crate::reports::running::{Difference, RunningConfig, Setting};
 
 /// The settings that this update newly requests and that differ from the running ones. A difference that the stored object
@@ -57,7 +58,11 @@ pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lo
         (false, _) => Ok(Vec::new()),
         (true, true) => Ok(differences.iter().map(|d| about(d).warn(d.warning())).collect()),
         (true, false) => {
-            let rebuild = if first.setting == Setting::Engine { rebuild::advice(new) } else { "" };
+            let rebuild = if first.setting == Setting::Engine && new.remedies().permit(Remedy::Rebuild) {
+                rebuild::advice(new)
+            } else {
+                String::new()
+            };
             Err(about(first).refuse(Rule::V24, format_args!("{}{rebuild}", first.refusal())))
         }
     }

@@ -7,8 +7,9 @@ use super::group::{group_size, group_texts, group_volumes};
 use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Member, Rule, rebuild};
 use crate::ids::Quoted;
+use crate::operations::remedies::{Remedies, Remedy};
 use crate::resources::convert::Version;
-use crate::storage::claims::{Claim, Volumes, slot_name};
+use crate::storage::claims::{Claim, Volumes, advised, slot_name};
 
 const STORAGE: About = About::Field(&["spec", "storage"]);
 
@@ -68,9 +69,10 @@ pub(super) fn of_cluster(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, l
         };
         let refused = match (first(&running.clone().as_rebuilt(&after)), first(&running)) {
             (Some(change), _) => change,
-            (None, Some(change)) if !is_rebuilt => change + rebuild::advice(new),
+            (None, Some(change)) if !is_rebuilt => change + &rebuild::advice(new),
             _ => continue,
         };
+        let refused = advised(&refused, new.remedies());
         return Err(STORAGE.refuse(Rule::V26, format_args!("{}: {refused}", Quoted(&member.kubernetes_node))));
     }
     Ok(Vec::new())
@@ -141,11 +143,11 @@ pub(super) fn needs_cluster<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r
     with_new_volumes(change).map(|new| (&*new.namespace, &*new.cluster))
 }
 
-/// The site, if only a rolling rebuild can give this GarageNode its new volumes.
+/// The site, if this GarageNode cannot simply get its new volumes. It may permit a rebuild, and decides what a refusal advises.
 pub(super) fn needs_site<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r str, &'r str)> {
     let (new, old) = (with_new_volumes(change)?, change.old.as_ref().filter(|old| old.node_id.is_some())?);
     let before = Volumes::of_node(storage(old).as_ref()).ok()?.as_bound(&old.bound_volumes);
-    needs_rebuild(&before, &Volumes::of_node(storage(new).as_ref()).ok()?)
+    (!before.forbidden_changes(&Volumes::of_node(storage(new).as_ref()).ok()?, false).is_empty())
         .then_some((&*new.namespace, &*new.cluster))
 }
 
@@ -190,15 +192,21 @@ fn keeps_volumes(
     };
     let is_held = service.is_some_and(|it| it.member_name() == new.name && it.phase == "OutOfService");
     let Some(change) = before.forbidden_changes(after, is_held).into_iter().next() else { return Ok(None) };
+    let remedies = match &lookup.site {
+        Fact::Known(Some(site)) => Some(Remedies::of(&site.cluster)),
+        _ => None,
+    };
+    let change = remedies.map_or_else(|| change.clone(), |it| advised(&change, it));
     if new.suspended {
         return Ok(Some(STORAGE.warn(format!(
-            "spec.storage: unless this reverts an earlier edit, the operator ignores it: {change}"
+            "spec.storage: unless this reverts an earlier edit or the StatefulSet is deleted, the operator ignores it: {change}"
         ))));
     }
     let advice = if needs_rebuild && rebuilt.is_none() {
-        "; or first request a rolling rebuild, with a new token in the annotation rebuild of the GarageCluster"
+        let request = "first request a rolling rebuild, with a new token in the annotation rebuild of the GarageCluster";
+        format!("; or {}", remedies.map_or(request, |it| it.advise(Remedy::Rebuild, request)))
     } else {
-        ""
+        String::new()
     };
     Err(STORAGE.refuse(Rule::V26, format_args!("{}: {change}{advice}", Quoted(&new.name))))
 }

@@ -6,7 +6,7 @@ use holdfast_crds::ids::MemberName;
 use jiff::Timestamp;
 
 use super::node_local::membership::Members as PoolMembers;
-use super::{Declared, claims, images, node_local, restart};
+use super::{Declared, claims, image_trial, images, node_local, restart};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec;
@@ -108,6 +108,7 @@ impl<'a> Members<'a> {
     /// Adds the backends' remarks to `NodeLocalPoolsReady`.
     pub(crate) fn note(&self, condition: &mut Condition) {
         claims::volumes::note(condition, &self.declared.site, self.input);
+        image_trial::note(condition, &self.input.observation.kubernetes);
     }
 }
 

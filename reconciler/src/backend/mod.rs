@@ -14,6 +14,7 @@
 
 pub(crate) mod claims;
 mod declared;
+pub(crate) mod image_trial;
 pub(crate) mod images;
 pub(crate) mod live;
 mod member;
@@ -25,6 +26,7 @@ mod pins;
 pub(crate) mod restart;
 mod scope;
 mod switch;
+pub(crate) mod trial_pod;
 
 use holdfast_crds::ids::{MemberName, MemberRef};
 

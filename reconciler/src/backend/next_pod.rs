@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodSpec, PodTemplateSpec, Volume};
 use kube::ResourceExt as _;
 
 use super::scope::Scope;
@@ -35,6 +35,31 @@ pub(super) fn key(member: &MemberName) -> String {
 /// The same for the gateway that runs in this Pod.
 pub(crate) fn gateway_key(pod: &str) -> String {
     format!("NextGateway/{pod}")
+}
+
+/// The template of a Pod's successor, unless the Pod is known to be from that very revision. Its spec cannot show this, because
+/// admission may have rewritten its images.
+pub(super) fn changed_template<'a>(view: &'a KubernetesView, pod: &Pod) -> Option<&'a PodSpec> {
+    let (template, label, revision) = if pods::is_pool_pod(pod) {
+        let (set, template) = Scope::of(&pods::member_of(pod)?).workload(view)?;
+        // A DaemonSet that was created again counts its generations anew.
+        let annotations =
+            set.annotations.as_ref().filter(|_| set.creation_timestamp <= pod.metadata.creation_timestamp);
+        (
+            template,
+            "pod-template-generation",
+            annotations.and_then(|it| it.get("deprecated.daemonset.template.generation")),
+        )
+    } else {
+        let set = view.stateful_sets.get(pod.metadata.name.as_ref()?.rsplit_once('-')?.0)?;
+        let status = set.status.as_ref().filter(|it| it.observed_generation == set.metadata.generation);
+        (
+            &set.spec.as_ref()?.template,
+            "controller-revision-hash",
+            status.and_then(|it| it.update_revision.as_ref()),
+        )
+    };
+    template.spec.as_ref().filter(|_| revision.is_none() || pod.labels().get(label) != revision)
 }
 
 /// One succession for each workload with a running member, and for each gateway, by its key.

@@ -13,17 +13,20 @@ use holdfast_crds::storage::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_delete
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
 
-use super::next_pod;
 use super::scope::Scope;
+use super::{image_trial, next_pod};
 use crate::act::Action;
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::started_at;
+use crate::site::members::disk_check::report;
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::obstacle::{Cause, Obstacle};
 use crate::site::members::scheduling::{self, Rules};
 use crate::site::pods::{self, ADMIN_TOKEN, token_key};
 use crate::site::problem::Problem;
-use crate::site::render::disk_check::is_data_volume;
+use crate::site::render::disk_check::{self, is_data_volume};
 use crate::site::resources::rpc;
+use crate::site::runtime::disk_check::would_refuse;
 use crate::site::updates::running_config;
 
 /// A Secret or ConfigMap without which the kubelet does not start a Pod.
@@ -69,8 +72,11 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
         let why = "the operator would not start a new Pod for it; fix what NodeLocalPoolsReady reports";
         return Some(found(Cause::Missing, why.to_owned()));
     }
-    if let Some(why) = refused(view, &member) {
+    if let Some(why) = refused(view, &member).or_else(|| would_refuse(view, pod, template)) {
         return Some(found(Cause::Refused, why));
+    }
+    if let Some(why) = image_trial::obstacle(view, pod) {
+        return Some(found(Cause::Image, why));
     }
     placement(view, &member, pod, template, node).map(|(cause, why)| found(cause, why))
 }
@@ -97,18 +103,36 @@ pub(crate) fn of_site(view: &KubernetesView, opens_gate: impl Fn(&MemberName) ->
     all.filter(|it| it.cause != Cause::NodeClosed).min_by_key(|it| it.cause)
 }
 
-/// N127: deletes the Pods that have never started and never can, because their copy of the tokens is gone and the template has another.
+/// N127: deletes the Pods that cannot start although one from the template could. Either their copy of the tokens is gone, or they are
+/// held up by an image of the operator that the template no longer names.
 pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
     let is_stranded = |pod: &&Arc<Pod>| {
         let template = pods::member_of(pod).and_then(|member| Scope::of(&member).template(view));
+        let lacks_tokens = pods::ran_on(pod).is_none()
+            && token_key(pod, ADMIN_TOKEN).is_some_and(|(copy, _)| !view.secrets.contains_key(&copy));
         pod.metadata.deletion_timestamp.is_none()
             && !pods::is_gated(pod)
-            && pods::ran_on(pod).is_none()
-            && deleted_claim(view, pod).is_none()
-            && token_key(pod, ADMIN_TOKEN).is_some_and(|(copy, _)| !view.secrets.contains_key(&copy))
+            && (lacks_tokens || is_held_up_by_dropped_image(view, pod))
+            && obstacle(view, pod, true).is_none()
             && template.is_some_and(|template| missing_reference(view, template).is_none())
     };
     view.pods.iter().filter(is_stranded).map(|pod| pods::delete(pod)).collect()
+}
+
+/// The image cannot be pulled, or its disk check refuses what the current one may accept.
+fn is_held_up_by_dropped_image(view: &KubernetesView, pod: &Pod) -> bool {
+    let Some(check) = pod.spec.as_ref().and_then(disk_check::of).filter(|_| started_at(pod).is_none()) else {
+        return false;
+    };
+    let Some(template) = next_pod::changed_template(view, pod) else { return false };
+    let mut inits = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
+    let is_own = |name: &str| {
+        pod.spec.iter().flat_map(pods::containers).any(|it| it.name == name && it.image == check.image)
+    };
+    let is_checked_again =
+        disk_check::of(template).is_some() && report(pod).is_some_and(|it| it.refusal.is_some());
+    pods::containers(template).all(|it| it.image != check.image)
+        && (is_checked_again || inits.any(|it| is_own(&it.name) && pods::pull_failure(it).is_some()))
 }
 
 /// What the templates of the running members refer to, so that it can be read.
@@ -240,7 +264,7 @@ fn required<'a>(pod: &'a PodSpec) -> Vec<Reference<'a>> {
             }
         }
     }
-    for container in pod.init_containers.iter().flatten().chain(&pod.containers) {
+    for container in pods::containers(pod) {
         for from in container.env.iter().flatten().filter_map(|variable| variable.value_from.as_ref()) {
             if let Some(it) = &from.secret_key_ref {
                 need(Source::Secret, &it.name, it.optional, vec![&it.key]);

@@ -56,7 +56,7 @@ impl Scope {
         Some(self.workload(view)?.1)
     }
 
-    fn workload<'a>(&self, view: &'a KubernetesView) -> Option<Workload<'a>> {
+    pub(super) fn workload<'a>(&self, view: &'a KubernetesView) -> Option<Workload<'a>> {
         match self {
             Self::Pool(pool) => {
                 let set = view

@@ -45,6 +45,15 @@ pub fn refusal(error: &kube::Error, freed: Freed<'_>) -> Option<String> {
     (is_refused && !fits).then(|| cut(words.join(" ").trim_end_matches('.').to_owned(), LONGEST))
 }
 
+/// What may be shown of the refusal of a Secret. Any other than that of a quota may quote its contents.
+pub(crate) fn of_secret(message: &str) -> &str {
+    let why = message
+        .strip_prefix("secrets \"")
+        .and_then(|it| it.split_once("\" is forbidden: "))
+        .map_or(message, |it| it.1);
+    if why.starts_with("exceeded quota: ") { why } else { "see its audit log" }
+}
+
 /// Whether the quota is still exceeded without the freed object. The text is `NAME, requested: A=1, used: A=3, limited: A=3`.
 fn exceeds(excess: &str, freed: Freed<'_>) -> Option<bool> {
     let (_, rest) = excess.split_once(", requested: ")?;

@@ -1,11 +1,13 @@
 //! What a decision is made from, and what it can ask for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use super::disk::DiskMemory;
@@ -13,7 +15,7 @@ use super::factor::FactorInput;
 use super::federation::FederationInput;
 use super::gateways::GatewayInput;
 use super::guards::Guards;
-use crate::act::Action;
+use crate::act::{Action, Object};
 use crate::observe::{FailedReads, KubernetesView, Observation};
 use crate::operations::maintenance::{self, LiveObjects};
 use crate::operations::proof;
@@ -108,6 +110,10 @@ pub(crate) enum Need {
     Keys,
     /// Whether the API server and its admission webhooks would accept these writes.
     DryRun(Vec<Action>),
+    /// Whether they would admit these new Secrets.
+    Secrets(Vec<Object>),
+    /// The Pods with these names, which try images and are not in the cache.
+    TrialPods(BTreeSet<String>),
 }
 
 /// The answers to the needs of one reconcile.
@@ -119,6 +125,9 @@ pub(crate) struct Answers {
     pub(crate) pods: BTreeMap<String, Option<bool>>,
     pub(crate) keys: Option<Result<Keys, String>>,
     pub(crate) dry_run: Option<DryRun>,
+    /// The first refusal.
+    pub(crate) secrets: Option<Result<(), String>>,
+    pub(crate) trial_pods: Option<Result<BTreeMap<String, Arc<Pod>>, String>>,
 }
 
 pub(crate) enum DryRun {

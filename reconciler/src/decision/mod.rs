@@ -17,12 +17,15 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::operations::operation::Stored;
 use holdfast_crds::reports::status::Time;
 
 pub(crate) use self::input::{Answers, DryRun, Input, Need, Undecided};
 pub(crate) use self::status::unwatched;
 use crate::act::Action;
+use crate::backend::image_trial;
 use crate::node_names::Places;
 use crate::operations::disruption::DisruptionDecision;
 use crate::operations::disruption::verdicts::{Commitments, Verdicts, verdicts};
@@ -33,6 +36,7 @@ use crate::operations::proof::ProofDecision;
 use crate::operations::replace_disk::Found;
 use crate::operations::rollout::RolloutDecision;
 use crate::operations::{rebuild, removal, rpc_secret};
+use crate::site::runtime::layout_file;
 use crate::site::{self, SitePlan};
 use crate::site_plan;
 use crate::site_requests::Site;
@@ -51,6 +55,7 @@ pub(crate) struct Decision {
 pub(crate) struct Plans {
     /// Its actions include the budgets, and the roles of gateways beside the members.
     pub(crate) site: SitePlan,
+    pub(crate) image_trials: Vec<image_trial::Step>,
     pub(crate) proof: ProofDecision,
     pub(crate) scrubs: proofs::Scrubs,
     pub(crate) rpc_secret: rpc_secret::Decision,
@@ -104,6 +109,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     let live = answers.member(cluster)?;
     let member_pod = rollout::named_pod(input, answers, rollout::stored(cluster))?;
     let gateway_pod = gateways::named_pod(input, answers)?;
+    let image_trials = try_images(input, answers)?;
 
     // The members, and what is proven of their data.
     let held = maintenance::held(&observation.kubernetes);
@@ -116,7 +122,13 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     // The operations that an administrator has requested.
     let rpc_secret = change_rpc_secret(input, answers, &of_site, &site)?;
     let factor = factor::plan(input, &of_site, &site, &proof);
-    let proof = if factor::replaces_layout(cluster, &factor) { proof.without_layout(now) } else { proof };
+    let is_layout_lost =
+        input.paused(&site).is_none() && layout_file::is_lost(input.view(), input.failed_reads);
+    let proof = if is_layout_lost || factor::replaces_layout(cluster, &factor) {
+        proof.without_layout(now)
+    } else {
+        proof
+    };
     let of_members = if factor::outdates_members(cluster, &factor) { &[] } else { &site.actions[..] };
     let of_member =
         maintenance::Input { observation, stored, live, memory, settings, proof: &proof, dry_run: None };
@@ -166,6 +178,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
             None => maintenance,
         },
         rollout: rollout.step,
+        image_trials,
         proof,
         scrubs,
         rpc_secret,
@@ -180,6 +193,20 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     })
 }
 
+/// N74: the trials protect the members, so they continue on a suspended site.
+fn try_images(input: &Input<'_>, answers: &Answers) -> Result<Vec<image_trial::Step>, Need> {
+    if !input.settings.manage {
+        return Ok(Vec::new());
+    }
+    let open = image_trial::open(input.view());
+    match &answers.trial_pods {
+        None if open.is_empty() => Ok(image_trial::plan(input.view(), &BTreeMap::new(), input.time())),
+        None => Err(Need::TrialPods(open)),
+        Some(Ok(pods)) => Ok(image_trial::plan(input.view(), pods, input.time())),
+        Some(Err(_)) => Ok(Vec::new()),
+    }
+}
+
 fn change_rpc_secret(
     input: &Input<'_>,
     answers: &Answers,
@@ -190,9 +217,14 @@ fn change_rpc_secret(
         site,
         paused: input.paused(plan),
         keys: answers.keys.as_ref(),
+        secrets: answers.secrets.as_ref(),
+        budgets: plan.eviction.as_ref(),
         now: input.time(),
     };
     let decision = rpc_secret::step(&facts);
+    if !decision.untried.is_empty() {
+        return Err(Need::Secrets(decision.untried));
+    }
     if decision.needs_keys && answers.keys.is_none() { Err(Need::Keys) } else { Ok(decision) }
 }
 

@@ -29,6 +29,7 @@ pub use answers::{
 };
 pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
+    is_saving, saved,
 };
 pub(crate) use client::{Dialed, Snapshot};
 pub(crate) use database::FULL_TABLES;

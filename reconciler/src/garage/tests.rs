@@ -600,3 +600,20 @@ proptest! {
         read_everything(&text.as_bytes()[..cut.index(text.len())]);
     }
 }
+
+#[tokio::test]
+async fn a_call_that_saves_the_layout_stays_connected_after_its_deadline() {
+    use tokio::io::AsyncReadExt as _;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let http = Http::new(Deadlines { write: Duration::from_millis(200), ..Deadlines::default() }).unwrap();
+    let client = Client::new(&http, listener.local_addr().unwrap(), Secret::new(TOKEN));
+    for call in ["UpdateClusterLayout", "ApplyClusterLayout", "ClusterLayoutSkipDeadNodes"] {
+        assert_eq!(client.post(call, None::<&()>).await, Err(Error::Timeout));
+        let (mut connection, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+        let end =
+            tokio::time::timeout(Duration::from_millis(200), connection.read_to_end(&mut request)).await;
+        assert!(end.is_err(), "the client has hung up on {call}");
+        // Closing it would make the client connect again.
+        tokio::spawn(async move { connection.read_to_end(&mut request).await });
+    }
+}

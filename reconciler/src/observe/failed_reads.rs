@@ -1,4 +1,4 @@
-//! Why a value is missing from a [`super::GarageView`]. Decisions depend on the absence, and only their messages on the cause.
+//! Why a value is missing from a [`super::GarageView`].
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,14 @@ use holdfast_crds::ids::NodeId;
 
 use crate::garage::Error;
 
-/// The reads that failed in an otherwise valid observation.
+/// The reads that failed in an observation.
 #[derive(Debug, Default)]
 pub(crate) struct FailedReads {
     pub(crate) metrics_pages: BTreeMap<NodeId, Error>,
     /// The call for a node's table sizes or database engine, and its error.
     pub(crate) databases: BTreeMap<NodeId, (&'static str, Error)>,
+    /// If no endpoint is trusted: those that answer, but have no layout although the site had one.
+    pub(crate) without_layout: Vec<NodeId>,
 }
 
 impl FailedReads {

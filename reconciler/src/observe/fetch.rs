@@ -105,7 +105,13 @@ pub(crate) async fn observe_with_gateways(
     let mut failed_reads = FailedReads { metrics_pages, ..FailedReads::default() };
 
     let mut view = match answers {
-        Err(not_observed) => GarageView::not_observed(not_observed),
+        Err(refusals) => {
+            failed_reads.without_layout = refusals
+                .iter()
+                .filter_map(|it| if let Refusal::NoLayout(id) = it { *id } else { None })
+                .collect();
+            GarageView::not_observed(not_observed(refusals))
+        }
         Ok(answers) => {
             let expected = expected(&answers.core);
             let client = &answers.client;
@@ -279,7 +285,7 @@ async fn first_trusted(
     ask: Ask,
     last_start: Instant,
     end: Instant,
-) -> Result<Answers, NotObserved> {
+) -> Result<Answers, Vec<Refusal>> {
     let mut isolated: Option<Answers> = None;
     let mut refusals: Vec<Refusal> = Vec::new();
     for site in sites {
@@ -292,7 +298,10 @@ async fn first_trusted(
             Ok(answers) => {
                 let version = lowest_version(&answers.core);
                 if known.is_some_and(|known| version < known) {
-                    refusals.push(Refusal::OldLayout(version));
+                    refusals.push(match answers.core.layout.version {
+                        LayoutVersion(0) => Refusal::NoLayout(answers.core.answering),
+                        _ => Refusal::OldLayout(version),
+                    });
                 } else if is_representative(&answers.core)
                     && !is_outdated(&answers.core, sites, last_start).await
                 {
@@ -303,7 +312,7 @@ async fn first_trusted(
             }
         }
     }
-    isolated.ok_or_else(|| not_observed(refusals))
+    isolated.ok_or(refusals)
 }
 
 /// Whether the endpoint has a layout and sees at least half of its storage nodes up. Exactly half is enough: of two nodes
@@ -343,6 +352,7 @@ fn lowest_version(core: &Core) -> LayoutVersion {
 enum Refusal {
     Call(&'static str, Error),
     OldLayout(LayoutVersion),
+    NoLayout(Option<NodeId>),
 }
 
 impl Refusal {
@@ -350,7 +360,7 @@ impl Refusal {
     const fn weight(self) -> u8 {
         match self {
             Self::Call(_, Error::BadToken | Error::Status { kind: StatusKind::AccessDenied, .. }) => 5,
-            Self::OldLayout(_) => 4,
+            Self::OldLayout(_) | Self::NoLayout(_) => 4,
             Self::Call(_, Error::Malformed) => 3,
             Self::Call(_, Error::Status { .. } | Error::Node(_)) => 2,
             Self::Call(_, Error::Timeout | Error::Cut) => 1,
@@ -377,6 +387,9 @@ fn not_observed(refusals: Vec<Refusal>) -> NotObserved {
             "this Garage is older than 2.0.0 and has no Admin API v2: run Garage 2".to_owned()
         }
         Some(Refusal::Call(call, error)) => format!("{call}: {error}"),
+        Some(Refusal::NoLayout(_)) => {
+            "an endpoint with the recorded layout: one accepts the admin token, but has no layout; see 'A member has no layout' in the manual".to_owned()
+        }
         Some(Refusal::OldLayout(version)) => {
             format!("an endpoint with layout version {version}, which is older than the recorded one")
         }

@@ -6,7 +6,7 @@ use holdfast_crds::names::annotation::workload::{
 };
 use holdfast_crds::names::label;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt as _;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
@@ -136,6 +136,18 @@ pub(crate) fn pod_patch(pod: &Pod, patch: PatchBuilder) -> Action {
 /// Image of the `garage` container.
 pub fn garage_image(pod: &PodSpec) -> Option<&str> {
     pod.containers.iter().find(|container| container.name == "garage")?.image.as_deref()
+}
+
+/// The init containers and the others.
+pub(crate) fn containers(pod: &PodSpec) -> impl Iterator<Item = &Container> {
+    pod.init_containers.iter().flatten().chain(&pod.containers)
+}
+
+/// The kubelet's reason, if a container waits because its image cannot be pulled.
+pub(crate) fn pull_failure(container: &ContainerStatus) -> Option<&str> {
+    let reason = container.state.as_ref()?.waiting.as_ref()?.reason.as_deref()?;
+    (reason.contains("Image") || matches!(reason, "RegistryUnavailable" | "SignatureValidationFailed"))
+        .then_some(reason)
 }
 
 /// Status of the `garage` container.

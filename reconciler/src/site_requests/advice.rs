@@ -2,8 +2,9 @@
 //! such as `kubectl holdfast replace CLUSTER MEMBER`.
 
 use holdfast_crds::ids::{MemberName, is_named_in};
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::removal::Removal;
-use holdfast_crds::reports::conditions::{ConditionType, PoolsReason, RemovalReason};
+use holdfast_crds::reports::conditions::{ConditionType, ContentReason, PoolsReason, RemovalReason};
 use holdfast_crds::reports::explain::Explanation;
 use holdfast_crds::reports::status::NodeLocalService;
 use holdfast_crds::resources::node::GarageNode;
@@ -45,7 +46,30 @@ pub fn step(
     let members: Vec<MemberName> = own.filter_map(GarageNode::member).collect();
     let subject = on_record(condition, cluster).or_else(|| named(condition, &members));
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
-    addressed(&super::backend::next_step(entry, meant), cluster, subject.as_ref())
+    let step = permitted(&super::backend::next_step(entry, meant), entry, Remedies::of(cluster));
+    addressed(&step, cluster, subject.as_ref())
+}
+
+/// Q7: replaces the sentences with a command that this site would refuse.
+fn permitted(text: &str, entry: &Explanation, remedies: Remedies) -> String {
+    let runs =
+        [PoolsReason::MemberFails.as_str(), ContentReason::ScrubFailed.as_str()].contains(&entry.reason);
+    let remedy = |command: &str| match command.split(' ').next()? {
+        _ if command.contains("--cancel") || command.contains("--withdraw") => None,
+        "hold" | "replace-disk" => Some(if runs { Remedy::Hold } else { Remedy::Rescue }),
+        // By then it has handed over its data.
+        "remove" if entry.reason == RemovalReason::Stopping.as_str() => None,
+        "remove" => command.contains("--lost").then_some(Remedy::RemoveLost),
+        _ => None,
+    };
+    let mut sentences: Vec<String> = Vec::new();
+    for sentence in text.split_inclusive(". ") {
+        let mut advised = sentence.split(COMMAND).skip(1).filter_map(|rest| remedy(rest.split('`').next()?));
+        let instead = |it| format!("If a disk has failed, {}. ", remedies.advise(it, ""));
+        sentences.push(advised.find(|it| !remedies.permit(*it)).map_or_else(|| sentence.to_owned(), instead));
+    }
+    sentences.dedup();
+    sentences.concat().trim_end().to_owned()
 }
 
 /// The member of the hold, the replacement or the removal that a condition reports on.

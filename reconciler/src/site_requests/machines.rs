@@ -6,6 +6,7 @@ use crate::observe::kubernetes::ready_condition;
 use crate::site::members::identity::incarnation;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::{ConditionType, NodeReadyReason, PoolsReason};
 use holdfast_crds::reports::disruption::run_hash;
 use holdfast_crds::reports::status::NodeLocalService;
@@ -89,11 +90,12 @@ impl Machines {
             .and_then(NodeLocalService::member_name);
         let down = stored(site).filter(|(member_name, _)| Some(member_name) != held.as_ref()).filter_map(|(member_name, member)| {
             let node = self.node(&member_name, member)?;
+            let replace = format!("run `kubectl holdfast replace-disk{} {member_name}`", site.arguments());
             let message = format!(
                 "Node {node} of member {member_name} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
-                 run `kubectl holdfast replace-disk{} {member_name}`",
+                 {}",
                 self.fault(node)?,
-                site.arguments()
+                Remedies::of(&site.cluster).advise(Remedy::Rescue, &replace)
             );
             Some(Notice::new(Reason::NodeDown, message))
         });

@@ -3,6 +3,7 @@
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::requests::{ReplaceRequest, RequestKind};
 use holdfast_crds::reports::conditions::{OutOfServiceReason, PoolsReason};
 use holdfast_crds::reports::status::{NodeLocalService, Verification};
@@ -184,10 +185,12 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Error> {
             old.short()
         ));
     } else if !shows_new_identity(site) {
+        let hold =
+            format!("run `kubectl holdfast hold{} {member_name} --unverified` instead", site.arguments());
         plan.warnings.push(format!(
             "the operator has not reported a new identity, so the replacement will wait for one. If you replaced only a data disk or \
-             a data claim, {member_name} keeps its identity: run `kubectl holdfast hold{} {member_name} --unverified` instead",
-            site.arguments()
+             a data claim, {member_name} keeps its identity: {}",
+            Remedies::of(&site.cluster).advise(Remedy::Rescue, &hold)
         ));
     }
     Ok(plan)

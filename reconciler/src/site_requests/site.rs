@@ -2,6 +2,7 @@
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::operation::{Activity, Stored};
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::reports::status::Verification;
 use holdfast_crds::resources::node::GarageNode;
@@ -29,6 +30,23 @@ pub struct Site {
 }
 
 impl Site {
+    /// The next step for a member whose disks may not be changed because it is not held.
+    pub(crate) fn how_to_hold(&self, member: &MemberName) -> String {
+        let (arguments, remedies) = (self.arguments(), Remedies::of(&self.cluster));
+        let hold = format!(
+            "Run `kubectl holdfast hold{arguments} {member}` (with --unverified if the member is broken), then `kubectl holdfast \
+             wait{arguments} --for hold`"
+        );
+        let is_down =
+            self.record_of(member).and_then(|it| it.status.as_ref()).is_some_and(|it| !it.connected);
+        let remedy = if is_down { Remedy::Rescue } else { Remedy::Hold };
+        if remedies.permit(remedy) {
+            hold
+        } else {
+            format!("It cannot be held: {}", remedies.advise(remedy, ""))
+        }
+    }
+
     /// From its objects.
     pub fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
         Self {

@@ -19,6 +19,7 @@ pub async fn disk_steps(
     site: &Site,
     word: &str,
     new: disk::New,
+    keep: &[String],
     on_system_disk: &[String],
     image: Option<&str>,
 ) -> Result<String, Failure> {
@@ -29,9 +30,9 @@ pub async fn disk_steps(
                 Some(image) => Some(disk::helper(api, site, &member, image).await?),
                 None => None,
             };
-            Ok(disk::text(site, word, new, on_system_disk, helper.as_ref())?)
+            Ok(disk::text_keeping(site, word, new, keep, on_system_disk, helper.as_ref())?)
         }
-        MemberRef::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, image)).await,
+        MemberRef::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, keep, image)).await,
     }
 }
 

@@ -29,7 +29,28 @@ pub struct Certificates {
     pub service_account_public_key: PathBuf,
 }
 
+fn authority() -> CertificateParams {
+    let mut ca = CertificateParams::default();
+    ca.distinguished_name.push(DnType::CommonName, "bed");
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    ca
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+fn failed(error: rcgen::Error) -> Error {
+    Error::other(format!("making the bed's certificates: {error}"))
+}
+
 impl Certificates {
+    /// Issues the authority's certificate again, with the same key, and returns it. The controller manager reads it when it starts.
+    pub fn renew(&self) -> Result<String> {
+        let key = std::fs::read_to_string(&self.ca_key).doing(|| "reading the authority's key")?;
+        let pem = authority().self_signed(&KeyPair::from_pem(&key).map_err(failed)?).map_err(failed)?.pem();
+        std::fs::write(&self.ca, &pem).doing(|| "writing the authority's certificate")?;
+        Ok(pem)
+    }
+
     /// Makes everything in `folder`; the API server answers under `addresses`.
     pub fn make(folder: &Path, addresses: &[IpAddr]) -> Result<Self> {
         std::fs::create_dir_all(folder).doing(|| format!("making {}", folder.display()))?;
@@ -38,13 +59,9 @@ impl Certificates {
             std::fs::write(&path, text).doing(|| format!("writing {}", path.display()))?;
             Ok(path)
         };
-        let failed = |error: rcgen::Error| Error::other(format!("making the bed's certificates: {error}"));
 
         let ca_key = KeyPair::generate().map_err(failed)?;
-        let mut ca = CertificateParams::default();
-        ca.distinguished_name.push(DnType::CommonName, "bed");
-        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let ca = authority();
         let ca_pem = ca.self_signed(&ca_key).map_err(failed)?.pem();
         let ca_key_file = write("ca.key", &ca_key.serialize_pem())?;
         let issuer = Issuer::new(ca, ca_key);

@@ -33,6 +33,10 @@ use crate::site::{self, Member};
 
 /// The operator's image in the test environment.
 pub const OPERATOR_IMAGE: &str = "garage-holdfast:bed";
+/// Another tag of that image, for an upgrade.
+pub const NEXT_TAG: &str = "next";
+/// A tag that only the operator's own Nodes have.
+pub const LOCAL_TAG: &str = "local";
 
 /// The variable that shortens the operator's waits.
 pub const SHORT_TIMES: &str = "HOLDFAST_UNSAFE_SHORT_WAITS";
@@ -125,7 +129,10 @@ impl Bed {
             return Ok(agent);
         }
         let host_root = self.disks.host_root(name);
-        let (client, network, images) = (self.client.clone(), self.network.clone(), self.images.clone());
+        let (client, network, mut images) = (self.client.clone(), self.network.clone(), self.images.clone());
+        if let Some(own) = self.images.get(OPERATOR_IMAGE).filter(|_| name.starts_with("infra-")) {
+            images = Arc::new((*images).clone().with(&format!("garage-holdfast:{LOCAL_TAG}"), own.clone()));
+        }
         let mut config = AgentConfig::new(name, client, network, images, host_root, &self.root);
         config.labels = site::labels(labels);
         config.logs = self.logs.join("pods");
@@ -242,6 +249,7 @@ fn images(options: &Options) -> Result<ImageTable> {
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     let kubectl = Image::program(resolved(&kubectl)?, "/usr/local/bin/kubectl");
     Ok(images
+        .with(&format!("garage-holdfast:{NEXT_TAG}"), image.clone())
         .with(OPERATOR_IMAGE, image)
         .with(KUBECTL_IMAGE, kubectl)
         .with(kubelets::SHELL_IMAGE, Image::default()))

@@ -80,9 +80,9 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     let store = site.store(&site.gateways(&bed).await?, "through-a-gateway").await?;
     let clients = Clients::start(&admin, beside::SERVICE, &store).await?;
     let version = site.admin_get(&others[0], "GetClusterLayout").await?["version"].as_i64().unwrap();
-    // The scheduler could take either set. The old volumes would be erased with their claims.
+    // The scheduler could also take the set on kn-4. The old volumes would be erased with their claims.
+    bed.add_node("kn-5", &[]).await?;
     claims::add_volumes(&bed, "kn-4", FIRST).await?;
-    claims::add_volumes(&bed, "kn-5", FIRST).await?;
     let erase = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
     admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {erase}")).await?;
 
@@ -90,9 +90,18 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
 
     let stale = admin.apply_annotation(REQUEST, Some(&format!("{member}/{}", "ab".repeat(32)))).await;
     assert!(stale.unwrap_err().to_string().contains("the current identity is"));
-    // The operator may not change the volume, so it does not even begin.
     let request = format!("{member}/{identity} to-node=kn-5");
     admin.apply_annotation(REQUEST, Some(&request)).await?;
+    let message =
+        r#"get garagecluster site-a -o jsonpath={.status.conditions[?(@.type=="DiskReplaced")].message}"#;
+    let first = eventually("the plan is checked", async || {
+        let message = admin.kubectl(message).await?;
+        if message.contains("PersistentVolume") { Ok(message) } else { Err(message.into()) }
+    })
+    .await?;
+    assert!(first.contains("stays in service") && first.contains("on Node kn-5"), "{first}");
+    claims::add_volumes(&bed, "kn-5", FIRST).await?;
+    // The operator may not change the volume, so it still does not begin.
     let waits = site.wait_reason(&bed, CONDITION, "NeedsPermission", WITHIN).await?["message"].to_string();
     assert!(waits.contains("kn-2-first-data") && waits.contains("diskReplacement.patchVolumes"), "{waits}");
     assert!(admin.replacement().await?.is_null());
@@ -125,6 +134,15 @@ pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each
     admin.read_back_from_members(&load).await
 }
 
+/// Only a member that is stopped already loses its claims before there are new volumes.
+async fn stop(admin: &Admin, member: &str) -> Result<()> {
+    eventually("the hold is admitted", async || {
+        admin.run(&format!("hold {member} --unverified --yes"), 0).await
+    })
+    .await?;
+    admin.hold_reason("Stopped").await
+}
+
 pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, member) = (&admin.site, admin.member_on("kn-3").await?);
@@ -134,6 +152,13 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
         format!("replace-disk {member} --new data --unverified --yes --keep-waiting"),
     );
 
+    assert!(
+        admin
+            .run(&format!("replace-disk {member} --unverified --yes"), 3)
+            .await?
+            .contains("stays in service")
+    );
+    stop(&admin, &member).await?;
     let mut run = admin.start(&command)?;
     run.prints("The new claims have no volumes yet").await?;
     run.interrupt()?;
@@ -154,6 +179,7 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     admin.run(&format!("replace-disk {member} --cancel --yes"), 0).await?;
     site.wait_up_within(&bed, WITHIN).await?;
 
+    stop(&admin, &member).await?;
     admin.start(&command)?.prints("The new claims have no volumes yet").await?;
     // A revert cancels it, but only an administrator may give the volume back.
     let warning = admin.run(&format!("withdraw {REQUEST}"), 0).await?;
@@ -185,6 +211,7 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
 pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (member, load) = (admin.member_on("kn-1").await?, write(&admin, "pruned", 42_000).await?);
+    stop(&admin, &member).await?;
     let mut run = admin.start(&format!("replace-disk {member} --unverified --yes --keep-waiting"))?;
     run.prints("The new claims have no volumes yet").await?;
 

@@ -1,6 +1,7 @@
 //! V35: whether a site can be rebuilt. Admission checks the request, and the reconciler checks again before each member.
 
 use crate::operations::operation::{Kind, Start, Stored};
+use crate::operations::remedies::{Remedies, Remedy};
 use crate::operations::removal::{self, fit};
 use crate::resources::node::{GarageNode, PartitionStatus};
 use crate::resources::spec::DatabaseEngine;
@@ -38,7 +39,7 @@ pub fn possible<'n>(
             "with replication factor {factor} the site cannot spare a member, and a rebuild needs factor 3 or more; raise the factor first"
         ));
     }
-    if removal::needs_two_copies(cluster).is_some() {
+    if !Remedies::of(cluster).permit(Remedy::Rebuild) {
         return Err("with consistencyMode dangerous, a member may have the only copy of a write; set it to consistent, and wait until \
                     every member has restarted"
             .to_owned());

@@ -270,3 +270,28 @@ fn a_smaller_volume_needs_room_beside_the_old_one_on_a_shared_disk() {
     assert_refused(&with_free("30Gi").edit(&edits), Rule::V35, "its old and its new volume");
     assert_allowed(&with_free("60Gi").edit(&edits));
 }
+
+#[rstest]
+fn a_refusal_advises_a_rebuild_or_a_hold_only_where_that_is_admitted(
+    #[values(1, 2, 3)] factor: u8,
+    #[values("consistent", "dangerous")] mode: &str,
+) {
+    let site = Site::new().with(&json!({
+        "spec": {"replication": {"factor": factor, "consistencyMode": mode}},
+        "status": {"runningConfig": {"replicationFactor": factor, "consistencyModes": [mode]}},
+    }));
+    let class = volume("data", &json!({"storageClassName": "fast"}));
+    let may_rebuild = site.edit(&[request("one")]).allowed();
+    for refusal in [site.edit(&[engine("sqlite")]), site.edit_last_member(class.clone()), site.edit(&[class])]
+    {
+        assert!(!refusal.allowed());
+        assert_eq!(refusal.message().contains("rolling rebuild"), may_rebuild, "{refusal:?}");
+    }
+    let hold = json!({"metadata": {"annotations": {crate::names::annotation::cluster::OUT_OF_SERVICE: "site-storage-2"}}});
+    let advice = if site.edit(&[hold]).allowed() { "hold the member" } else { "with downtime" };
+    assert_refused(
+        &site.edit_last_member(volume("data", &json!({"existingClaim": "copy"}))),
+        Rule::V26,
+        advice,
+    );
+}

@@ -196,7 +196,7 @@ table! {
     FullyReplicated {
         NotObserved Unknown Waiting
             "Garage's Admin API did not respond, so redundancy is unknown. The counters in the status are the last observed values."
-            "Check the Garage Pods and the admin token Secret that the message names. The operator starts no repair until Garage responds.";
+            "Check the Garage Pods, and fix the cause that the message names. The operator starts no repair until Garage responds.";
         SiteRoleUnset Unknown Act
             "The layout has storage roles of other sites, and this site has no site role."
             "Set spec.layoutManagement.siteRole: Writer on exactly one site, Follower on all others.";

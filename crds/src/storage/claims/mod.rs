@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::ids::Quoted;
 use crate::names::{DiskLayout, clean_path, overlap};
+use crate::operations::remedies::{Remedies, Remedy};
 use crate::resources::spec::{LayoutPolicy, VolumeSpec, VolumeType};
 use crate::resources::v1beta2::{GarageClusterSpec, StorageTier};
 use crate::text::units::Quantity;
@@ -286,6 +287,13 @@ impl Volumes {
     }
 }
 
+const HOLD_FIRST: &str = "hold the member first, then name the new claim in existingClaim";
+
+/// An entry of [`Volumes::forbidden_changes`], with advice that this site can follow.
+pub fn advised(change: &str, remedies: Remedies) -> String {
+    change.replace(HOLD_FIRST, remedies.advise(Remedy::Hold, HOLD_FIRST))
+}
+
 fn claim_change(name: &str, before: &Claim, after: &Claim, is_held: bool) -> Option<String> {
     let class = |spec: &ClaimSpec| {
         spec.storage_class_name
@@ -312,8 +320,7 @@ fn claim_change(name: &str, before: &Claim, after: &Claim, is_held: bool) -> Opt
         (Claim::Existing(before), Claim::Existing(after)) if before == after => None,
         (_, Claim::Existing(_)) if is_held => None,
         _ => Some(format!(
-            "volume {name} would be another claim, which is another disk: set it back. To replace a disk, hold the member \
-             first, then name the new claim in existingClaim"
+            "volume {name} would be another claim, which is another disk: set it back. To replace a disk, {HOLD_FIRST}"
         )),
     }
 }

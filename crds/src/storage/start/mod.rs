@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use x509_parser::pem::Pem;
 
 use crate::ids::NodeId;
 use crate::names::annotation::cluster::ALLOW_START;
@@ -40,6 +41,26 @@ pub struct List {
     pub residents: BTreeSet<NodeId>,
     /// The codes in the annotation `allow-start`.
     pub allowed: BTreeSet<String>,
+    /// The identities that have run in the Kubernetes cluster with the authorities `keys`, whichever their disks have recorded.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    vouched: BTreeSet<NodeId>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    keys: BTreeSet<String>,
+}
+
+impl List {
+    /// N152: records that these identities run `here`. Those from before stay only if a common key shows that this is
+    /// still the same Kubernetes cluster, and not one that was restored from its database.
+    pub fn vouch(&mut self, here: &Place, running: &BTreeSet<NodeId>) {
+        if here.keys.is_empty() || running.is_empty() && self.keys.is_disjoint(&here.keys) {
+            return;
+        }
+        if self.keys.is_disjoint(&here.keys) {
+            self.vouched.clear();
+        }
+        self.vouched = &(&self.vouched | running) - &self.retired;
+        self.keys.clone_from(&here.keys);
+    }
 }
 
 /// Where a Pod runs.
@@ -51,12 +72,17 @@ pub struct Place {
     uid: String,
     /// A digest of each certificate authority of the Kubernetes cluster; empty if they are not known.
     authorities: BTreeSet<String>,
+    /// A digest of the public key of each, which a renewal keeps. Earlier releases did not record it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    keys: BTreeSet<String>,
 }
 
 impl Place {
     /// A restored Pod template has the UID of the original GarageCluster, so the namespace and the authorities, which the kubelet
     /// supplies, are part of the place. `bundle` is PEM.
     pub fn new(cluster: &ClusterId, bundle: &str) -> Self {
+        let key = |pem: Pem| Some(h16(&hex::encode(pem.parse_x509().ok()?.public_key().raw)));
+        let keys = Pem::iter_from_buffer(bundle.as_bytes()).map_while(Result::ok).filter_map(key).collect();
         let bundle: String = bundle.split_whitespace().collect();
         let certificates = bundle.split("-----ENDCERTIFICATE-----").filter(|text| !text.is_empty());
         Self {
@@ -64,6 +90,7 @@ impl Place {
             name: cluster.name.clone(),
             uid: cluster.uid.clone(),
             authorities: certificates.map(h16).collect(),
+            keys,
         }
     }
 
@@ -72,6 +99,7 @@ impl Place {
         !self.authorities.is_empty()
             && !other.authorities.is_empty()
             && self.authorities.is_disjoint(&other.authorities)
+            && self.keys.is_disjoint(&other.keys)
     }
 
     /// A code that allows nothing in another place, although a backup carries the annotation there. It leaves the UID out, which changes
@@ -118,6 +146,8 @@ pub struct Disks {
     pub content: Content,
     /// The tags of each role in the stored layout.
     pub roles: BTreeMap<NodeId, Vec<String>>,
+    /// The name and the marker of a data disk that has replaced another, and already holds blocks.
+    pub foreign_data: Option<(String, String)>,
     /// What the last check left.
     pub memory: Memory,
 }
@@ -138,6 +168,8 @@ pub struct Report {
     pub blocks_found_at: Option<Time>,
     /// The device numbers of the metadata disk and of the first data disk.
     pub devices: Option<[u64; 2]>,
+    /// The place that the disk records, if the next check refuses a move.
+    place: Option<Place>,
 }
 
 /// What the check does.
@@ -162,7 +194,8 @@ pub fn decide(
 ) -> Decision {
     let mut report = Report { identity: disks.identity, ..Report::default() };
     let moved = disks.identity.and_then(|id| moved_from(id, disks, here, list));
-    let may_reach_original = moved.as_ref().filter(|_| has_fixed_peers || has_other_sites(disks));
+    let reaches_others = has_fixed_peers || has_other_sites(disks);
+    let may_reach_original = moved.as_ref().filter(|_| reaches_others);
     let retired = disks.identity.filter(|id| list.is_some_and(|list| list.retired.contains(id)));
     let objections = [
         retired.map(|id| (id.to_string(), is_retired(id))),
@@ -171,6 +204,7 @@ pub fn decide(
             (here.code("in-use", &identity), IS_IN_USE.to_owned())
         }),
         may_reach_original.map(|earlier| (here.code("moved", ""), has_moved(earlier))),
+        disks.foreign_data.as_ref().map(|(name, marker)| (here.code("used", marker), is_used(name))),
     ];
     report.refusal =
         objections.into_iter().flatten().find_map(|(code, why)| unless_allowed(&code, &why, list));
@@ -186,7 +220,10 @@ pub fn decide(
     let mut place = here.clone();
     if let Some(earlier) = disks.memory.place.as_ref().filter(|_| place.authorities.is_empty()) {
         place.authorities.clone_from(&earlier.authorities);
+        place.keys.clone_from(&earlier.keys);
     }
+    // The kubelet cuts a long report off, and a bundle can have hundreds of certificates.
+    report.place = (reaches_others && place.authorities.len() <= 4).then(|| place.clone());
     let memory = Memory { place: Some(place), blocks_found_at: report.blocks_found_at };
     Decision {
         report,
@@ -195,13 +232,23 @@ pub fn decide(
     }
 }
 
+/// N73: the refusal of the next check, for a running member with this identity whose last check left this report.
+pub fn next_refusal(identity: NodeId, report: &Report, here: &Place, list: Option<&List>) -> Option<String> {
+    let memory = Memory { place: Some(report.place.as_ref().unwrap_or(here).clone()), blocks_found_at: None };
+    let disks = Disks { identity: Some(identity), content: Content::Metadata, memory, ..Disks::default() };
+    decide(&disks, here, list, true, Time::new(jiff::Timestamp::UNIX_EPOCH)).report.refusal
+}
+
 /// E4: a gateway keeps its saved peers only in the place where it saved them. It has no other way to find nodes, so it always starts.
 pub fn decide_for_gateway(disks: &Disks, here: &Place) -> Decision {
     let memory = Some(Memory { place: Some(here.clone()), blocks_found_at: None })
         .filter(|memory| *memory != disks.memory);
     Decision {
         report: Report { identity: disks.identity, ..Report::default() },
-        sets_peers_aside: memory.is_some(),
+        sets_peers_aside: disks.memory.place.as_ref().is_none_or(|it| {
+            (&it.namespace, &it.name, &it.uid) != (&here.namespace, &here.name, &here.uid)
+                || it.authorities != here.authorities && it.keys.is_disjoint(&here.keys)
+        }),
         memory,
     }
 }
@@ -240,6 +287,13 @@ fn is_retired(id: NodeId) -> String {
 const IS_IN_USE: &str = "another process has its database open, and two would corrupt it. Stop the other Pod that uses this disk. Only if \
                          you are sure that the lock is stale";
 
+fn is_used(disk: &str) -> String {
+    format!(
+        "its disk {disk} should be new, but holds the blocks of another member or site, and a proof would delete them. Give it an empty \
+         disk. Only if those blocks may be deleted"
+    )
+}
+
 fn has_moved(earlier: &str) -> String {
     format!(
         "this disk was last used by {earlier}. If it is a copy, Garage would join the original through fixed addresses, discovery or other \
@@ -249,9 +303,10 @@ fn has_moved(earlier: &str) -> String {
 
 /// N152: the GarageCluster under which the disk last ran, if that is another one.
 fn moved_from(id: NodeId, disks: &Disks, here: &Place, list: Option<&List>) -> Option<String> {
-    let is_resident = list.is_some_and(|list| {
-        list.cluster_uid == here.uid && list.namespace == here.namespace && list.residents.contains(&id)
-    });
+    let own_list = list.filter(|list| list.cluster_uid == here.uid && list.namespace == here.namespace);
+    let is_resident = own_list.is_some_and(|list| list.residents.contains(&id));
+    let is_vouched =
+        own_list.is_some_and(|list| list.vouched.contains(&id) && !list.keys.is_disjoint(&here.keys));
     let Some(earlier) = &disks.memory.place else {
         // The disk has never been checked, so only its role says where it comes from.
         let cluster = ClusterId::new(here.namespace.clone(), here.name.clone(), here.uid.clone());
@@ -263,7 +318,7 @@ fn moved_from(id: NodeId, disks: &Disks, here: &Place, list: Option<&List>) -> O
             .then(|| "another GarageCluster, or an unknown one".to_owned());
     };
     let name = format!("GarageCluster {}/{}", earlier.namespace, earlier.name);
-    if earlier.is_in_another_kubernetes(here) {
+    if earlier.is_in_another_kubernetes(here) && !is_vouched {
         Some(format!("{name} in another Kubernetes cluster"))
     } else if (&earlier.namespace, &earlier.name) != (&here.namespace, &here.name) {
         Some(name)

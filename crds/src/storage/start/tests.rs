@@ -28,7 +28,7 @@ fn tags(namespace: &str, uid: &str) -> Vec<String> {
 /// The disks of a member that has run at home, before the first check.
 fn unchecked() -> Disks {
     let roles = [OWN, PEER].map(|id| (id, tags("objects", "first"))).into();
-    Disks { identity: Some(OWN), content: Content::Metadata, roles, memory: Memory::default() }
+    Disks { identity: Some(OWN), content: Content::Metadata, roles, ..Disks::default() }
 }
 
 /// The same, with roles that were assigned by hand.
@@ -62,7 +62,7 @@ fn the_right_disk_starts_and_is_written_only_once() {
     let mut disks = unchecked();
     let list = List { retired: [PEER].into(), ..List::default() };
     let first = start(&mut disks, &home(), &list, true);
-    assert_eq!(first.report, Report { identity: Some(OWN), ..Report::default() });
+    assert_eq!(first.report, Report { identity: Some(OWN), place: Some(home()), ..Report::default() });
     assert!(!first.sets_peers_aside && first.memory.is_some());
     assert_eq!(start(&mut disks, &home(), &list, true), Decision { memory: None, ..first });
 }
@@ -186,4 +186,40 @@ fn the_last_replacement_of_an_earlier_release_counts_until_its_identity_is_allow
     cluster.metadata.annotations =
         Some([(ALLOW_START.into(), format!("moved-1, {}\r\n", "AB".repeat(32)))].into());
     assert!(!cluster.has_retired(old));
+}
+
+/// At home, under a new certificate for this key.
+fn signed_by(key: &rcgen::KeyPair) -> Place {
+    let certificate = rcgen::CertificateParams::default().self_signed(key).unwrap();
+    Place::new(&ClusterId::new("objects", "site-a", "first"), &certificate.pem())
+}
+
+#[test]
+fn a_renewed_certificate_of_kubernetes_is_no_move() {
+    let (key, mut disks) = (rcgen::KeyPair::generate().unwrap(), unchecked());
+    start(&mut disks, &signed_by(&key), &List::default(), true);
+    assert!(!decide_for_gateway(&disks, &signed_by(&key)).sets_peers_aside);
+    assert_eq!(start(&mut disks, &signed_by(&key), &List::default(), true).report.refusal, None);
+}
+
+#[test]
+fn the_operator_vouches_for_members_only_in_the_kubernetes_in_which_they_ran() {
+    let [first, rotated, restored] = [(); 3].map(|()| signed_by(&rcgen::KeyPair::generate().unwrap()));
+    let mut list =
+        List { cluster_uid: "first".to_owned(), namespace: "objects".to_owned(), ..List::default() };
+    // Like those of earlier releases, the record on this disk has no key.
+    let starts = |here: &Place, list: &List| start(&mut checked(), here, list, true).report.refusal.is_none();
+    assert!(!starts(&first, &list));
+    list.vouch(&first, &[OWN, PEER].into());
+    assert!(starts(&first, &list) && !starts(&rotated, &list));
+
+    let report = start(&mut checked(), &first, &list, true).report;
+    assert!(next_refusal(OWN, &report, &rotated, Some(&list)).unwrap().contains("another Kubernetes"));
+    list.vouch(&rotated, &[OWN, PEER].into());
+    assert!(starts(&rotated, &list) && next_refusal(OWN, &report, &rotated, Some(&list)).is_none());
+
+    for running in [BTreeSet::new(), [PEER].into()] {
+        list.vouch(&restored, &running);
+        assert!(!starts(&restored, &list));
+    }
 }

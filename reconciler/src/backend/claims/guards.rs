@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::claims::Volumes;
+use holdfast_crds::storage::claims::advised;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -64,7 +66,7 @@ fn keep_volumes(
         let message = format!(
             "{} keeps its StatefulSet as it is, because {}",
             member.member_name,
-            forbidden.join("; ")
+            advised(&forbidden.join("; "), Remedies::of(&view.cluster))
         );
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
         member.volumes = None;
@@ -146,9 +148,10 @@ fn keep_placement(
         PoolsReason::UnsafeChange,
         format!(
             "{} keeps its scheduling rules, because the new ones exclude its Node {}, and local volumes \
-             cannot move. Correct them. To move the member on purpose, hold it first or set spec.updateStrategy.type to OnDelete",
+             cannot move. Correct them. To move the member on purpose, {}set spec.updateStrategy.type to OnDelete",
             member.member_name,
-            node.name_any()
+            node.name_any(),
+            if Remedies::of(&view.cluster).permit(Remedy::Hold) { "hold it first or " } else { "" }
         ),
     ));
     if requested.anti_affinity() != applied.anti_affinity()

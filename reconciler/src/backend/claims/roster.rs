@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::reports::status::ServicePhase;
 use holdfast_crds::storage::claims::Volumes;
@@ -346,7 +347,8 @@ fn unusable_claim(spec: &OnClaims, view: &KubernetesView) -> Option<String> {
             let volume = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default();
             format!(
                 "claim {name} is Lost. If volume {volume} still exists, follow 'A claim was deleted by mistake' in the manual. \
-                 Otherwise, hold the member with --unverified and replace its claims"
+                 Otherwise, {}",
+                Remedies::of(&view.cluster).advise(Remedy::Rescue, "hold the member with --unverified and replace its claims")
             )
         })
     })

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::storage::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
 use holdfast_crds::text::units::{Quantity, amount};
 use jiff::{SignedDuration, Timestamp};
@@ -241,9 +242,10 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, input: &Input<'_>) {
         Some(match input.memory.unexpanded.get(&name).filter(|it| it.size == asked) {
             Some(refused) => format!(
                 "claim {name} cannot be expanded to {asked} ({}), and the operator tries again every {} minutes: allow expansion \
-                 in its StorageClass, set the size back to {has}, or hold its member and replace the claim",
+                 in its StorageClass, set the size back to {has}, or {}",
                 refused.refusal,
-                RETRY.as_mins()
+                RETRY.as_mins(),
+                Remedies::of(&input.observation.kubernetes.cluster).advise(Remedy::Hold, "hold its member and replace the claim")
             ),
             None => format!(
                 "claim {name} has {has} instead of {asked}: if that lasts, run `kubectl describe pvc -n {} {name}`, or set the size \

@@ -9,10 +9,11 @@ use super::memory::Memory;
 use super::read::{self, Live};
 use super::status_write::write;
 use super::{
-    Error, Shared, content_io, disk_check_io, factor_io, federation_io, gateways_io, ledger_io,
-    maintenance_io, removal_io, replace_disk_io, rollout_io, rpc_secret_io,
+    Error, Shared, content_io, disk_check_io, factor_io, federation_io, gateways_io, image_trial_io,
+    layout_file_io, ledger_io, maintenance_io, removal_io, replace_disk_io, rollout_io, rpc_secret_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
+use crate::controller_runtime::admission;
 use crate::decision::{Decision, Plans};
 use crate::observe::{KubernetesView, Observation};
 use crate::operations::last_check::may_launch;
@@ -71,6 +72,10 @@ pub(super) async fn perform(
     if is_stored {
         acted |= Box::pin(replace_disk_io::act(shared, live, disk, &mut memory.replace_disk, places)).await?;
     }
+    Box::pin(image_trial_io::act(shared, &plans.image_trials)).await?;
+    if !site.actions.iter().any(Action::changes_roles) && site.status.is_some() {
+        Box::pin(layout_file_io::save(shared, observation, memory)).await?;
+    }
     ledger_io::write(shared, observation, &site.ledger, memory).await?;
     Ok(acted || !site.recovered.is_empty())
 }
@@ -98,8 +103,11 @@ pub(super) async fn on_site(
     for (index, action) in site.actions.iter().enumerate() {
         let outcome = shared.context.perform(action, &clients).await?;
         if let Outcome::NotExecuted(Refusal::Denied { target, message }) = &outcome {
-            // An error about a Secret may quote its contents.
-            let why = if target.starts_with(Kind::Secret.as_str()) { "see its audit log" } else { message };
+            let why = if target.starts_with(Kind::Secret.as_str()) {
+                admission::of_secret(message)
+            } else {
+                message
+            };
             memory.pool.refused.insert(target.clone(), why.to_owned());
         }
         site.note(index, &outcome, &mut memory.pool);

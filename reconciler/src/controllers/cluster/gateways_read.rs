@@ -20,10 +20,11 @@ use crate::controllers::admin::{admin_clients, endpoint_client};
 use crate::decision::gateways::GatewayView;
 use crate::garage::{self, Client, Endpoint, Http, NodeState, Nodes, Role};
 use crate::observe::{self, Core, KubernetesView, Observation, PeerView};
-use crate::operations::gateways::{self, Answers, Finding, OwnView, Runs, Storage};
+use crate::operations::gateways::{Answers, Finding, OwnView, Runs, Storage};
 use crate::site;
 use crate::site::desired::model::{SecretKey, Site};
 use crate::site::desired::spec;
+use crate::site::members::keys;
 use crate::site::resources::{rpc, secrets};
 use crate::site::updates::{adoption, running_config};
 use crate::site_objects::load;
@@ -304,7 +305,7 @@ async fn ask_witnesses(http: &Http, storage: &Storage, runs: &Runs, now: Time) -
         let client = http.client(endpoint);
         let rows = async {
             let workers = client.list_workers(Nodes::One(id)).await?.into_one(id)?;
-            if gateways::has_pushed(&workers) { client.full_table_rows(id).await.map(Some) } else { Ok(None) }
+            if keys::has_pushed(&workers) { client.full_table_rows(id).await.map(Some) } else { Ok(None) }
         };
         match rows.await {
             Ok(rows) => pushed.extend(rows.map(|rows| (id, rows))),

@@ -1,5 +1,6 @@
 //! What the process remembers of a cluster between reconciliations.
 
+use holdfast_crds::ids::{LayoutVersion, NodeId};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -33,7 +34,9 @@ pub(super) struct Memory {
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
     /// The newest layout version under which it was read.
-    pub ledger_layout: Option<holdfast_crds::ids::LayoutVersion>,
+    pub ledger_layout: Option<LayoutVersion>,
+    /// The layout that the only node of the site is known to have on its disk.
+    pub saved_layout: Option<(NodeId, LayoutVersion)>,
     pub remote: super::remote_io::Memory,
     pub gateways: super::gateways_read::Memory,
     pub monitoring: super::monitoring_io::Memory,

@@ -36,7 +36,9 @@ mod federation_io;
 mod gateways_io;
 mod gateways_read;
 mod health_metrics;
+mod image_trial_io;
 mod inputs;
+mod layout_file_io;
 mod ledger_io;
 mod maintenance_io;
 #[cfg(feature = "simulation")]

@@ -8,6 +8,7 @@ use crate::backend;
 use crate::controller_runtime::api_read;
 use crate::decision::{Answers, Input, Need, Undecided};
 use crate::operations::rollout::PodName;
+use crate::site_objects::load;
 
 /// Calls `decide` until it needs nothing more. This ends, because each need gets an answer, and is then not raised again.
 pub(super) async fn resolve<T>(
@@ -38,6 +39,15 @@ pub(super) async fn resolve<T>(
                     .map_err(api_read::Cause::from);
                 answers.keys =
                     Some(keys.map_err(|error| format!("the GarageKeys could not be listed ({error})")));
+            }
+            Need::Secrets(secrets) => {
+                answers.secrets = Some(Box::pin(rpc_secret_io::try_secrets(shared, &secrets)).await);
+            }
+            Need::TrialPods(names) => {
+                let api = Api::namespaced(client.clone(), &view.cluster.namespace().unwrap_or_default());
+                let pods = load::read_by_name(&api, names).await.map(|pods| pods.into_iter().collect());
+                answers.trial_pods =
+                    Some(pods.inspect_err(|why| tracing::warn!(why, "a trial of images waits")));
             }
             Need::DryRun(writes) => answers.dry_run = Some(maintenance_io::check(shared, &writes).await?),
         }

@@ -4,11 +4,14 @@ use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::operations::requests::Disruptive;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::v1beta2::GarageCluster;
-use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 
 use super::read::{self, Live};
 use super::{Error, Shared, events};
+use crate::act::{FIELD_MANAGER, Kind, Object};
+use crate::controller_runtime::admission::{self, Freed};
+use crate::controller_runtime::api_read;
 use crate::node_names::Places;
 use crate::operations::rpc_secret::{Decision, Keys};
 
@@ -31,6 +34,30 @@ pub(super) async fn read_keys(shared: &Shared, cluster: &GarageCluster) -> kube:
     }
     let clusters = list(Some(&site.namespace), ApiResource::erase::<GarageCluster>(&())).await?;
     Ok(Keys::at_risk(&site, &clusters, keys))
+}
+
+/// Creates the Secrets as dry runs. The old one frees nothing, because a quota notices its deletion only minutes later.
+pub(super) async fn try_secrets(shared: &Shared, secrets: &[Object]) -> Result<(), String> {
+    let dry_run = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
+    for secret in secrets {
+        let (client, namespace) =
+            (shared.context.client.clone(), secret.target().namespace.unwrap_or_default());
+        let api: Api<DynamicObject> = Api::namespaced_with(client, &namespace, &Kind::Secret.api_resource());
+        let body = serde_json::from_value(secret.value.clone()).map_err(|_| "it cannot be built")?;
+        let answer = api_read::within(async { Ok(api.create(&dry_run, &body).await) }).await;
+        match answer.map_err(|cause| cause.to_string())? {
+            Ok(_) => {}
+            // The API server compares the names only after admission.
+            Err(kube::Error::Api(status)) if status.is_already_exists() => {}
+            Err(error) => {
+                return Err(admission::of_secret(
+                    &admission::refusal(&error, Freed::Nothing).unwrap_or_default(),
+                )
+                .to_owned());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Performs the actions after the status write, up to the first that fails. Returns whether the next step is due at once.

@@ -3,6 +3,7 @@
 
 mod federated;
 mod single;
+mod successors;
 
 use holdfast_crds::reports::conditions::ConditionType;
 use serde_json::Value;

@@ -27,11 +27,11 @@ use crate::testing::sim::reconcile::{Scene, evictable};
 
 const MEMBER: &str = "site-a-storage-1";
 
-fn scene(world: &World) -> Scene {
+pub(super) fn scene(world: &World) -> Scene {
     world.scene(world.observe(), now()).catching_up_at_once()
 }
 
-fn caught_up() -> World {
+pub(super) fn caught_up() -> World {
     let mut world = World::settled(true);
     patch(&mut world, &json!({"spec": {"storage": {"podDisruptionBudget": {}}}}));
     for node in ["kn-1", "kn-2", "kn-3"] {
@@ -46,7 +46,7 @@ fn caught_up() -> World {
     world
 }
 
-fn requested(key: &str, value: &str) -> World {
+pub(super) fn requested(key: &str, value: &str) -> World {
     let mut world = caught_up();
     patch(&mut world, &json!({"metadata": {"annotations": {key: value}}}));
     world

@@ -4,6 +4,7 @@ mod cluster;
 mod federation;
 mod layout;
 mod node;
+mod saving;
 mod transport;
 mod workers;
 
@@ -29,6 +30,7 @@ pub use self::cluster::Connected;
 pub(crate) use self::federation::Dialed;
 pub use self::layout::{Preview, PreviewRefusal, SkippedDeadNodes};
 pub(crate) use self::node::Snapshot;
+pub use self::saving::{is_saving, saved};
 pub use self::transport::{Deadlines, Http};
 pub use super::wire::NodeInfo;
 
@@ -149,6 +151,9 @@ impl Client {
         let body = body.map(serde_json::to_vec).transpose().map_err(|_| Error::Malformed)?;
         let url = format!("{}/v2/{call}", self.url);
         let endpoint = call.split_once('?').map_or(call, |(endpoint, _)| endpoint);
+        if let Some(call) = saving::CALLS.into_iter().find(|it| *it == endpoint) {
+            return Box::pin(self.send_to_the_end(call, body, deadline)).await;
+        }
         self.send(endpoint, method, url, body, Some(&self.token), deadline).await
     }
 

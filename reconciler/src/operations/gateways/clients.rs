@@ -12,12 +12,13 @@ use kube::ResourceExt as _;
 
 use super::connect;
 use super::facts::{Finding, GatewayFacts, OwnView, RECONNECT, Storage};
-use super::roster::{Gateway, Process, admission};
+use super::roster::{Gateway, Process};
 use crate::act::{Action, PatchBuilder};
 use crate::backend::objects::refusal_key;
 use crate::observe::evaluate;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::site::members::disk_check;
+use crate::site::members::keys::admission;
 use crate::site::members::startup;
 use crate::site::pods;
 use crate::site::render::services::SERVES;

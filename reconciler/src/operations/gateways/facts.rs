@@ -9,13 +9,14 @@ use holdfast_crds::operations::operation::Activity;
 use holdfast_crds::reports::conditions::GatewayReason;
 use holdfast_crds::reports::status::Time;
 
-use crate::garage::{Endpoint, FULL_TABLES, Layout, NodeState, Role, StagedChange, Worker, WorkerState};
+use crate::garage::{Endpoint, Layout, NodeState, Role, StagedChange};
 use crate::observe::{Core, KubernetesView, PeerView};
 use crate::operations::disruption::majority::GATEWAY_SILENCE;
 use crate::operations::federation::Attempts;
 use crate::operations::proof::Timings;
 use crate::operations::rollout::NamedPod;
 use crate::site::desired::model::Site;
+use crate::site::members::keys::PUSH_BEGINS;
 use crate::site::{self, Incarnation};
 
 /// A problem, as `GatewaysReady` reports it.
@@ -153,20 +154,11 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// The storage nodes that have begun a push of their tables since they reached it, unless an earlier push still runs. Garage
-    /// begins one every 10 s.
+    /// The storage nodes that have begun a push of their tables since they reached it, unless an earlier push still runs.
     pub(crate) fn witnesses(&self, now: Time) -> impl Iterator<Item = NodeId> + '_ {
         self.reached_since
             .iter()
-            .filter(move |(_, since)| now.seconds_since(**since) >= 15)
+            .filter(move |(_, since)| now.seconds_since(**since) >= PUSH_BEGINS)
             .map(|(id, _)| *id)
     }
-}
-
-/// Whether the last push of each full table has ended without an error. A push to a node that hangs delays the next by minutes.
-pub(crate) fn has_pushed(workers: &[Worker]) -> bool {
-    FULL_TABLES.iter().all(|table| {
-        let mut own = workers.iter().filter(|it| it.name.strip_suffix(" sync") == Some(table));
-        own.any(|it| it.state == WorkerState::Idle && it.queue_length == Some(0))
-    })
 }

@@ -18,7 +18,7 @@ use holdfast_crds::operations::gateways::{self, Gateways};
 use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, OldTokenReason};
 use serde_json::{Map, Value};
 
-pub(crate) use self::facts::{Answers, Finding, GatewayFacts, OwnView, Runs, Storage, has_pushed};
+pub(crate) use self::facts::{Answers, Finding, GatewayFacts, OwnView, Runs, Storage};
 pub(crate) use self::objects::release_all;
 use crate::act::{Action, Kind};
 use crate::garage::StagedChange;
@@ -84,8 +84,10 @@ pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
     findings.extend(refused.iter().map(|why| (Reason::ConfigurationInvalid, why.clone())));
     clients::assess(facts, &mut gateways, &mut findings);
     let roles = roles::plan(facts, &gateways, &mut findings);
-    let may_evict =
-        restarts::may_stop_one(facts, &roles.own).and(restarts::would_return(facts, &gateways)).is_ok();
+    let may_evict = restarts::may_stop_one(facts, &roles.own)
+        .and(restarts::would_return(facts, &gateways))
+        .and(restarts::have_images(facts, &gateways))
+        .is_ok();
     let (mut plan, is_rendered) = objects::plan(facts, &gateways, &roles.own, may_evict, &mut findings);
     let restarts =
         restarts::plan(facts, &gateways, &roles.own, is_rendered && roles.actions.is_empty(), &mut findings);

@@ -22,6 +22,7 @@ use crate::site::desired::model::{ServiceInput, Site};
 use crate::site::desired::spec::budget_limits;
 use crate::site::problem::Problem;
 use crate::site::render::{labels, services};
+use crate::site::resources::foreign_service;
 use crate::site::resources::secrets::{self, Ready};
 use crate::site::resources::{objects, owners, rpc};
 use crate::site::updates::adoption::release;
@@ -160,6 +161,9 @@ fn workloads(
     let (view, tier) = (facts.view(), facts.view().cluster.spec.gateway.as_ref());
     if tier.is_none() && (facts.is_edge() || gateways.is_empty()) {
         return Ok(true);
+    }
+    if let Some(problem) = foreign_service::pause(view) {
+        return Err((Reason::ConfigurationInvalid, problem.message));
     }
     let changes_all_nodes = facts
         .open

@@ -14,6 +14,7 @@ use kube::ResourceExt as _;
 use super::facts::{Finding, GatewayFacts, RECONNECT};
 use super::roster::Gateway;
 use crate::act::Action;
+use crate::backend::image_trial;
 use crate::backend::{gateway_group, next_pod};
 use crate::observe::evaluate;
 use crate::operations::disruption::majority;
@@ -67,6 +68,14 @@ pub(super) fn would_return(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>]) -
     })
 }
 
+/// N161: whether their Nodes have the images of those Pods.
+pub(super) fn have_images(facts: &GatewayFacts<'_>, gateways: &[Gateway<'_>]) -> Result<(), String> {
+    let lack = gateways.iter().filter(|it| !it.is_leaving()).find_map(|it| {
+        Some(format!("{} may not restart: {}", it.name, image_trial::obstacle(facts.view(), it.pod?)?))
+    });
+    lack.map_or(Ok(()), Err)
+}
+
 /// `is_rendered`: every workload has the template of the spec.
 pub(super) fn plan(
     facts: &GatewayFacts<'_>,
@@ -83,6 +92,7 @@ pub(super) fn plan(
     let allowed = spare
         .clone()
         .and(returns.map_err(|_| "a new Pod would be refused".to_owned()))
+        .and(have_images(facts, gateways))
         .and(busy.map_or(Ok(()), |it| Err(format!("{} does not serve", it.name))));
     // The members go first, because only they have the guards for another Garage version.
     let others: Vec<Activity> = facts.open.iter().filter(|it| it.kind != Kind::Gateways).cloned().collect();

@@ -17,6 +17,7 @@ use crate::backend::gateway_group;
 use crate::garage::Role;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::site::members::identity;
+use crate::site::members::keys::admission;
 use crate::site::{Incarnation, pods};
 
 /// One gateway in one reconcile.
@@ -82,11 +83,6 @@ impl Gateway<'_> {
 fn is_admitted(pod: &Pod) -> bool {
     pod.labels().contains_key(label::API_SERVING)
         && admission(pod).is_some_and(|it| pod.annotations().get(GATEWAY_ADMITTED) == Some(&it))
-}
-
-/// The value of the annotation for that process. A backup tool restores it on a Pod with another UID.
-pub(super) fn admission(pod: &Pod) -> Option<String> {
-    Some(format!("{}/{}", pod.uid()?, identity::incarnation(pod)?.restarts))
 }
 
 /// All gateways. Edge gateways are in the order of their ordinals.

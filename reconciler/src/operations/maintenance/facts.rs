@@ -393,13 +393,13 @@ fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
     known
 }
 
-/// A hold is how a member moves to another Node. After a proof, it may also give up a deleted claim. A policy does not keep a
-/// broken member from being stopped.
+/// A hold is how a member moves to another Node. After a proof, it may also give up a deleted claim. A policy or an image does not
+/// keep a broken member from being stopped.
 const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
     match cause {
         Cause::DeletedClaim => is_unverified,
         Cause::Missing => true,
-        Cause::Refused => !is_unverified,
+        Cause::Refused | Cause::Image => !is_unverified,
         Cause::DeletedFiles | Cause::Placement | Cause::NodeClosed => false,
     }
 }

@@ -27,6 +27,7 @@ use crate::backend;
 pub(crate) use crate::backend::LiveObjects;
 pub use crate::compat::items::looked_at;
 use crate::observe::KubernetesView;
+use crate::site::members::disk_check::check_new_claims;
 use crate::site::runtime::disk_check;
 
 pub use crate::operations::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
@@ -276,7 +277,11 @@ fn refill_step(
     let Some(member) = member.or_else(|| request.map(|request| request.pair.clone())) else {
         return finished(input, previous);
     };
-    let facts = refill::read(input, &member, request, previous, facts::allowed(input), now);
+    let mut allowed = facts::allowed(input);
+    if !previous.is_some_and(|it| it.is_under_way() && !it.is_hold()) {
+        allowed = allowed.and_then(|()| check_new_claims(&input.observation.kubernetes, &member));
+    }
+    let facts = refill::read(input, &member, request, previous, allowed, now);
     let mut step = refill::step(&facts, previous);
     // N150: the replacement ends only once the old disk can no longer start.
     let ending = previous.filter(|maintenance| maintenance.phase == Phase::RepairingPins);

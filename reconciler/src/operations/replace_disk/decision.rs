@@ -111,7 +111,7 @@ fn begin_request(site: &Site, request: &DiskRequest, found: &Found, now: Time) -
     });
     // A member that runs on its new disks already needs nothing of them.
     let prepares_disks = question.is_none() && record.is_untouched();
-    let first = tried(Planned { record, machine, turn: None, prepares_disks }, found)?;
+    let first = tried(Planned { record, machine, prepares_disks }, found)?;
     Ok(question.or(first).unwrap_or(Next::Write(write)))
 }
 
@@ -120,7 +120,7 @@ fn begin_turn(site: &Site, turn: &Turn, found: &Found, now: Time) -> Result<Next
     let write = begin::first_write(site, &record, false, now)?;
     let node = record.node.as_ref().map(ToString::to_string);
     let machine = *Inquiry::Machine(node).or_answer(found.machine.as_ref())?;
-    let first = tried(Planned { record, machine, turn: Some(turn.clone()), prepares_disks: true }, found)?;
+    let first = tried(Planned { record, machine, prepares_disks: true }, found)?;
     Ok(first.unwrap_or(Next::Write(write)))
 }
 

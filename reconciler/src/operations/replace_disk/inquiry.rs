@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use holdfast_crds::ids::KubernetesNodeName;
-use holdfast_crds::operations::rebuild::Turn;
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
@@ -37,8 +36,6 @@ pub(crate) enum Inquiry {
 pub(crate) struct Planned {
     pub(super) record: Record,
     pub(super) machine: Machine,
-    /// The turn of a rolling rebuild that it is.
-    pub(super) turn: Option<Turn>,
     /// Otherwise only its plan is checked.
     pub(super) prepares_disks: bool,
 }
@@ -137,9 +134,12 @@ async fn prepare(api: &Api, site: &Site, planned: &Planned, now: Time) -> Result
     if !planned.prepares_disks {
         return Ok(None);
     }
+    if let Some(why) = trial.objects.lack_of_volumes(api, site, &planned.record, planned.machine).await? {
+        return Err(Error::refused(why));
+    }
     let mut retain = trial.objects.retain(&planned.record.swap());
-    if let Some(turn) = &planned.turn {
-        for action in Box::pin(turn::check_volumes(api, site, turn)).await? {
+    if planned.record.is_rebuild {
+        for action in Box::pin(turn::retain_remaining(api, site)).await? {
             retain.extend((!retain.contains(&action)).then_some(action));
         }
     }
@@ -168,7 +168,12 @@ async fn read(api: &Api, site: &Site, record: &Record, now: Time) -> Result<Fact
         _ => false,
     };
     let disks = if needs_disks {
-        Box::pin(Objects::read(api, site, record)).await?.disks(site, record, machine, now)?
+        let objects = Box::pin(Objects::read(api, site, record)).await?;
+        let before_hold = match record.step {
+            Step::Verify => objects.lack_of_volumes(api, site, record, machine).await?,
+            _ => None,
+        };
+        Disks { before_hold, ..objects.disks(site, record, machine, now)? }
     } else {
         Disks::default()
     };

@@ -378,7 +378,10 @@ impl Facts {
                 site.title()
             ))));
         }
-        // A manifest may have changed the volumes during the proof.
+        // The volumes may have changed during the proof, and other claims may have taken the free ones.
+        if let Some(why) = &self.disks.before_hold {
+            return Ok(Next::Manual(why.clone()));
+        }
         if !self.disks.retain.is_empty() {
             return Ok(Next::Do(self.disks.retain.clone()));
         }

@@ -5,7 +5,7 @@ use holdfast_crds::operations::replace_disk::Record;
 use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::{PersistentVolume, Pod};
 use kube::ResourceExt as _;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::backend::{self, Objects, Preview};
 use super::check::{self, CONTAINER};
@@ -13,6 +13,8 @@ use super::helper_pod::task::Task;
 use super::helper_pod::{self, State, state};
 use super::next::{self, Next};
 use super::{Action, begin};
+use crate::backend::image_trial;
+use crate::backend::trial_pod::{self, Outcome};
 use crate::controller_runtime::admission::Freed;
 use crate::site_requests::backend::is_pod_of;
 use crate::site_requests::machines::Machine;
@@ -20,8 +22,6 @@ use crate::site_requests::{Api, Error, Site};
 
 /// The seconds that a Node may take to pull the image and to run it.
 const WITHIN: i64 = 120;
-/// What the trial asks for instead of Garage's resources, because it runs beside Garage.
-const SMALL: [(&str, &str); 3] = [("cpu", "100m"), ("memory", "64Mi"), ("ephemeral-storage", "16Mi")];
 
 /// What a replacement will need.
 #[non_exhaustive]
@@ -121,8 +121,19 @@ impl<'a> Trial<'a> {
             return Ok(skipped(format!("the Node of {} is not Ready", record.member)));
         };
         let subject = json!([record.request, record.identity, node, image, backend::image(site, record)]);
-        let wanted =
-            |is_small| check::pod(site, &name(site), &beside_garage(&spec, node, is_small), &subject);
+        let wanted = |is_small| {
+            let mut spec = beside_garage(&spec, node, is_small);
+            // N161 covers only the Node that the member runs on.
+            let moved = self.objects.template().filter(|_| record.to_node.is_some());
+            if let Some((template, all)) = moved.zip(spec["containers"].as_array_mut()) {
+                all.extend(trial_pod::containers(
+                    template,
+                    &image_trial::other_images(template, [image]),
+                    is_small,
+                ));
+            }
+            check::pod(site, &name(site), &spec, &subject)
+        };
         let Some(pod) = &self.pod else {
             let mut refusal = None;
             // A LimitRange may require more than the small amounts.
@@ -146,9 +157,15 @@ impl<'a> Trial<'a> {
                 Err(self.refuse(&format!("on Node {node}, {why}")))
             }
         };
+        let of_member = trial_pod::outcome(pod);
         match check::state(Some(pod), Some(&wanted(true)?)) {
             State::Absent => Ok(Tried::Pending(next::remove(pod, now))),
-            State::Passed => Ok(Tried::Passed),
+            State::Passed if of_member.is_some() => match of_member {
+                Some(Outcome::Failed(why)) => fails(format!(
+                    "the kubelet {why}; correct the image, load it on the Node, or add its pull secret to spec.imagePullSecrets"
+                )),
+                _ => Ok(Tried::Passed),
+            },
             State::NoImage(_) => fails(state::no_image(pod, CONTAINER)),
             // The kubelet rejected the Pod for lack of resources.
             State::Failed(why) if state::container(pod, CONTAINER).terminated.is_none() => {
@@ -174,13 +191,7 @@ fn beside_garage(spec: &Value, node: &KubernetesNodeName, is_small: bool) -> Val
     spec["activeDeadlineSeconds"] = helper_pod::DEADLINE_SECONDS.into();
     let container = &mut spec["containers"][0];
     container["volumeMounts"] = Value::Null;
-    for amounts in
-        container["resources"].as_object_mut().into_iter().flat_map(Map::values_mut).filter(|_| is_small)
-    {
-        let kept = SMALL.into_iter().filter(|(name, _)| amounts.get(name).is_some());
-        *amounts =
-            kept.map(|(name, amount)| (name.to_owned(), Value::from(amount))).collect::<Map<_, _>>().into();
-    }
+    container["resources"] = trial_pod::resources(&container["resources"], is_small);
     helper_pod::assign(&mut spec, &Task::Nothing);
     spec
 }

@@ -1,11 +1,10 @@
 //! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof.
 
-use holdfast_crds::operations::rebuild::{MemberRebuild, Turn, wanted_volumes};
+use holdfast_crds::operations::rebuild::{MemberRebuild, Turn};
 use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
 use holdfast_crds::reports::conditions::{ConditionType, RebuildReason};
 use holdfast_crds::reports::status::Time;
 
-use super::backend::claims::supply::Supply;
 use super::backend::claims::{Member, kept};
 use super::case::{self, Fault};
 use super::next::Consent;
@@ -86,13 +85,8 @@ pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error>
     }))
 }
 
-/// Q4: checks that this turn's claims can get volumes, and returns what the volumes of all remaining turns need before the first.
-pub(super) async fn check_volumes(api: &Api, site: &Site, turn: &Turn) -> Result<Vec<Action>, Error> {
-    if let Some(wanted) = wanted_volumes(&site.cluster, request::find(site, &turn.member)?, None) {
-        let supply = Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? };
-        let stays = |why| Error::refused(format!("{} stays in service, because {why}", turn.member));
-        supply.has_volumes(&wanted, turn.replaces_data).map_err(stays)?;
-    }
+/// Q4: what the volumes of all remaining turns need before the first.
+pub(super) async fn retain_remaining(api: &Api, site: &Site) -> Result<Vec<Action>, Error> {
     let Some(record) = continued(site) else { return Ok(Vec::new()) };
     let mut retain = Vec::new();
     for node in site.members() {

@@ -11,13 +11,15 @@ use holdfast_crds::operations::rpc_secret::{DOWNTIME, RpcSecretChange, RpcSecret
 use holdfast_crds::reports::conditions::{Condition, RpcSecretReason as Reason};
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
+use sha2::{Digest as _, Sha256};
 
 pub(crate) use self::preconditions::Keys;
-use crate::act::Action;
+use crate::act::{Action, Object};
 use crate::backend::{self, SiteState, restart};
 use crate::observe::KubernetesView;
 use crate::site::members::member::Member;
-use crate::site::resources::rpc;
+use crate::site::resources::eviction::Guard;
+use crate::site::resources::{rpc, secrets};
 use crate::site::{Input, pods};
 
 /// What [`step`] decides from, in addition to the site.
@@ -27,6 +29,10 @@ pub(crate) struct Facts<'a> {
     pub(crate) paused: Option<String>,
     /// `None` until they are read, which is done only if [`Decision::needs_keys`].
     pub(crate) keys: Option<&'a Result<Keys, String>>,
+    /// What the API server says to the new Secrets. `None` until it is asked about [`Decision::untried`].
+    pub(crate) secrets: Option<&'a Result<(), String>>,
+    /// `None` for a site whose members are never evicted.
+    pub(crate) budgets: Option<&'a Guard>,
     pub(crate) now: Time,
 }
 
@@ -38,6 +44,8 @@ pub(crate) struct Decision {
     pub(crate) actions: Vec<Action>,
     /// Only the check of the keys is left before the change begins.
     pub(crate) needs_keys: bool,
+    /// There is no decision until these were created as dry runs.
+    pub(crate) untried: Vec<Object>,
 }
 
 impl Decision {
@@ -109,10 +117,34 @@ fn begin(facts: &Facts<'_>, site: &SiteState<'_>, token: &str) -> Decision {
             ..unmet((Reason::Waiting, "the GarageKeys were not read".to_owned()))
         },
         Some(Err(why)) => unmet(why),
-        Some(Ok(())) => {
-            Decision::changing(RpcSecretChange::new(token, &old, facts.now), "the change begins", Vec::new())
-        }
+        Some(Ok(())) => unless_admitted(facts, site, &old, |why| unmet((Reason::Refused, why)))
+            .unwrap_or_else(|| {
+                Decision::changing(
+                    RpcSecretChange::new(token, &old, facts.now),
+                    "the change begins",
+                    Vec::new(),
+                )
+            }),
     }
+}
+
+/// The decision unless the new Secrets are known to be admitted. They are tried with a random value, so no dry run shows the real one.
+fn unless_admitted(
+    facts: &Facts<'_>,
+    site: &SiteState<'_>,
+    old: &str,
+    refused: impl FnOnce(String) -> Decision,
+) -> Option<Decision> {
+    let Some(answer) = facts.secrets else {
+        let stand_in = Sha256::digest(facts.site.entropy).into();
+        let untried =
+            secrets::after_change(site.site, &facts.site.observation.kubernetes.secrets, &stand_in, old);
+        return Some(untried.map_or_else(refused, |untried| Decision { untried, ..Decision::default() }));
+    };
+    let why = answer.as_ref().err()?;
+    Some(refused(format!(
+        "the API server does not admit the new Secrets ({why}); change that quota or policy, and leave room for two more"
+    )))
 }
 
 /// Y3. The site's planner records the fingerprint of the new Secret, and puts its copy into the Pod templates.
@@ -133,11 +165,24 @@ fn switch(facts: &Facts<'_>, site: &SiteState<'_>, change: &RpcSecretChange) -> 
                 "nothing was changed; the site is checked again".to_owned(),
             );
         }
+        if facts.budgets.is_some_and(|it| it.is_closing(view, &facts.site.memory.refused)) {
+            return Decision::changing(change.clone(), "the disruption budget is being closed", Vec::new());
+        }
     }
     match rpc::next(site.site, &view.secrets, &change.replaces, facts.site.entropy) {
         Ok(next) => {
             let actions = rpc::replace(site.site, &view.secrets, &next, &change.replaces);
-            Decision::changing(change.clone(), "the Secret gets the new value", actions)
+            let refused = |why| match current {
+                Some(_) => Decision::new(None, Reason::Refused, format!("nothing was changed: {why}")),
+                // The old Secret is gone, so nothing is lost by trying.
+                None => Decision {
+                    actions: actions.clone(),
+                    ..Decision::new(Some(change.clone()), Reason::Blocked, why)
+                },
+            };
+            unless_admitted(facts, site, &change.replaces, refused).unwrap_or_else(|| {
+                Decision::changing(change.clone(), "the Secret gets the new value", actions)
+            })
         }
         Err(why) => Decision::new(Some(change.clone()), Reason::Blocked, why),
     }
@@ -163,6 +208,12 @@ fn restart_members(facts: &Facts<'_>, site: &SiteState<'_>, change: &RpcSecretCh
     }
     let change = change.at(Phase::Restarting, facts.now);
     if old.iter().any(|(member, _)| !restart::template(view, &member.name).is_some_and(is_new)) {
+        if let Some((target, why)) = facts.site.memory.refused.first_key_value() {
+            let why = format!(
+                "the members keep running with the old secret, because the API server refuses {target} ({why}); change that quota or policy"
+            );
+            return Decision::new(Some(change), Reason::Blocked, why);
+        }
         let what = "the workloads get their new templates; if that lasts, see NodeLocalPoolsReady";
         return Decision::changing(change, what, Vec::new());
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{Facts, absence};
 use crate::backend::SiteState;
 use crate::buckets::condition;
-use crate::operations::conflicts;
+use crate::operations::{conflicts, disruption};
 use crate::site::members::member::Member;
 use crate::site::pods;
 use crate::site::resources::{owners, rpc};
@@ -113,10 +113,13 @@ pub(super) fn check_site(facts: &Facts<'_>, site: &SiteState<'_>) -> Result<Stri
         absence(member, facts).or_else(|| obstacle(member)).map_or(Ok(()), |why| Err(waiting(why)))?;
         if !member.is_current {
             let (name, id) = (&member.name, &site.site.id);
+            let how = if site.site.by_hand || disruption::needs_every_node(view).is_some() {
+                "as StorageRolloutReady says".to_owned()
+            } else {
+                format!("with `kubectl holdfast restart -n {} {}`", id.namespace, id.name)
+            };
             let why = format!(
-                "{name} does not run the current spec, which must not reach all members at once; restart them one at a time first, \
-                 with `kubectl holdfast restart -n {} {}`",
-                id.namespace, id.name
+                "{name} does not run the current spec, which must not reach all members at once; restart them one at a time first, {how}"
             );
             return Err(waiting(why));
         }

@@ -52,7 +52,10 @@ impl Site {
         let mut scene =
             self.world.scene(self.world.observe(), now() + jiff::SignedDuration::from_secs(self.seconds));
         (scene.keys, scene.entropy) = (self.keys.clone(), [self.entropy; 32]);
-        let decision = self.world.decide_and_store(&scene).plans.rpc_secret;
+        let plans = self.world.decide_and_store(&scene).plans;
+        let budgets = plans.site.actions.iter().filter(|it| it.name().contains("PodDisruptionBudget"));
+        budgets.for_each(|action| self.world.perform(action));
+        let decision = plans.rpc_secret;
         decision.actions.iter().take(actions).for_each(|action| self.world.perform(action));
         self.world.settle();
         decision

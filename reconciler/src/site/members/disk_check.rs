@@ -14,6 +14,7 @@ use super::identity;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{KubernetesView, Role};
 use crate::site::problem::Problem;
+use crate::site::render::disk_check::is_data_volume;
 use crate::site::{Input, Memory, pods};
 
 /// The report of the last run that has ended.
@@ -109,6 +110,30 @@ pub(crate) fn on_every_member(input: &Input<'_>) -> Option<String> {
             found.advice()
         )
     })
+}
+
+/// H20: refuses a role to a member that has found blocks on data claims which its old identity never used. A proof would delete them.
+pub(crate) fn check_new_claims(view: &KubernetesView, member: &MemberName) -> Result<(), String> {
+    let Some(found) = FoundBlocks::read(view).filter(|it| !it.is_accepted()) else { return Ok(()) };
+    let are_new = || {
+        let (pod, _) = found.pods.iter().find(|(pod, _)| pods::member_of(pod).as_ref() == Some(member))?;
+        let record = view.garage_nodes.as_ref()?.values().find(|it| it.member().as_ref() == Some(member))?;
+        let last_seen = record.status.as_ref().filter(|it| !it.connected)?.last_seen?;
+        let data = pod.spec.as_ref()?.volumes.iter().flatten().filter(|it| is_data_volume(&it.name));
+        let created = data.map(|it| {
+            view.claims.get(&it.persistent_volume_claim.as_ref()?.claim_name)?.creation_timestamp()
+        });
+        Some(created.min()??.0 > last_seen.timestamp())
+    };
+    if are_new() != Some(true) {
+        return Ok(());
+    }
+    Err(format!(
+        "the data claims of {member} are new, but a volume of theirs already holds blocks, and a proof would delete those of another \
+         member or site. Give it empty volumes. Only if these are its own blocks, or may be deleted, set the annotation \
+         {ACCEPT_METADATA_LOSS}={}",
+        found.code
+    ))
 }
 
 /// The identity in a Pod: the one that Garage reports, or else the one that the check has read.

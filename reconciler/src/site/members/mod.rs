@@ -2,6 +2,7 @@
 
 pub(crate) mod disk_check;
 pub mod identity;
+pub(crate) mod keys;
 pub(crate) mod last_run;
 pub(crate) mod member;
 pub(crate) mod obstacle;

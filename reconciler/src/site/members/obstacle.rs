@@ -17,8 +17,10 @@ pub(crate) enum Cause {
     DeletedFiles,
     /// Something that a new Pod needs is missing.
     Missing,
-    /// The API server would refuse a new Pod.
+    /// The API server or the disk check would refuse a new Pod.
     Refused,
+    /// Its Node is not known to have the images of a new Pod.
+    Image,
     /// The scheduling rules of a new Pod exclude its Node. Holding the member is a way to move it.
     Placement,
     /// Its Node is cordoned or tainted. That is how a drain begins, so it keeps only the operator from restarting the member.

@@ -171,7 +171,7 @@ pub(crate) fn bears(toleration: &Toleration, taint: &Taint) -> bool {
 }
 
 /// As Kubernetes evaluates a term: an empty one matches no Node.
-fn matches(term: &NodeSelectorTerm, node: &Node) -> bool {
+pub(crate) fn matches(term: &NodeSelectorTerm, node: &Node) -> bool {
     let labels = term.match_expressions.iter().flatten().map(|it| holds(it, node.labels().get(&it.key)));
     let name = |key: &str| node.metadata.name.as_ref().filter(|_| key == "metadata.name");
     let fields = term.match_fields.iter().flatten().map(|it| holds(it, name(&it.key)));

@@ -88,7 +88,7 @@ pub(crate) fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> O
             format!(
                 "Node {} cannot pull the image {} ({reason}), which Pod {} of {} runs before Garage. Load \
                  the image on the Node or add its pull secret to spec.imagePullSecrets, then delete the \
-                 Pod. With the chart value members.postponeLifecycle=false, a new Pod does not need this image: delete the Pod after that too",
+                 Pod. With the chart value members.postponeLifecycle=false, a new Pod does not need this image",
                 node,
                 ours.image,
                 pod.name_any(),

@@ -11,7 +11,7 @@ use crate::site::desired::model::Site;
 /// Where it mounts that volume.
 const LIST_MOUNT: &str = "/var/run/holdfast";
 /// The ConfigMap in which Kubernetes publishes its certificate authorities in every namespace.
-const AUTHORITIES: &str = "kube-root-ca.crt";
+pub(crate) const AUTHORITIES: &str = "kube-root-ca.crt";
 
 /// The name of the ConfigMap with the list.
 pub(crate) fn list_name(cluster: &ClusterId) -> String {

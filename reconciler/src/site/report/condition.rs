@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::text::list;
 use jiff::SignedDuration;
@@ -277,9 +278,14 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
     if input.observation.kubernetes.cluster.has_retired(actual) {
         let message = format!(
             "{} runs on the disk of an identity that was replaced or removed ({}), which can bring deleted objects back. It gets no \
-             role. Hold the member, and put its current disk back",
+             role. {} the member, and put its current disk back",
             member.name,
-            actual.short()
+            actual.short(),
+            if Remedies::of(&input.observation.kubernetes.cluster).permit(Remedy::Rescue) {
+                "Hold"
+            } else {
+                "Stop"
+            }
         );
         return Some(Problem::new(PoolsReason::DiskRefused, message));
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::names::annotation::workload::MEMBER_ADMITTED;
 use holdfast_crds::names::label;
 use holdfast_crds::reports::conditions::{NodeReadyReason, PoolsReason};
 use holdfast_crds::resources::node::GarageNodeStatus;
@@ -16,8 +17,8 @@ use kube::ResourceExt as _;
 use crate::act::{Action, PatchBuilder};
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
-use crate::site::members::identity;
 use crate::site::members::member::{Member, Roster};
+use crate::site::members::{identity, keys};
 use crate::site::pods::{self, is_ready};
 use crate::site::problem::Problem;
 use crate::site::render::services::{SERVES, Selection};
@@ -25,9 +26,8 @@ use crate::site::{Incarnation, Input, Memory, SitePlan};
 
 /// How long a member has to fail before it counts: a process that ends answers with errors for a moment.
 const FAILS: SignedDuration = SignedDuration::from_secs(5);
-/// How long a member is connected before clients are sent to it. It reads keys, buckets and their permissions from its own
-/// tables, and its peers fill these every 10 s.
-const FILLED: SignedDuration = SignedDuration::from_secs(15);
+/// How long a member is connected before clients are sent to it.
+const FILLED: SignedDuration = SignedDuration::from_secs(keys::PUSH_BEGINS);
 /// A live node is heard at least every 16 s. A silent one is checked again soon, so that clients leave it when Garage marks
 /// it down and not a minute later.
 const HEARD_WITHIN: u64 = 20;
@@ -96,12 +96,11 @@ pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -
         })
         .filter_map(|node| node.node_id())
         .collect();
-    kubernetes.pods.iter().filter_map(|pod| identity::incarnation(pod)).any(|run| {
+    kubernetes.pods.iter().filter_map(|pod| Some((pod, identity::incarnation(pod)?))).any(|(pod, run)| {
         memory.identities.get(&run).is_some_and(|id| with_role.contains(id))
-            && memory
-                .seen
-                .get(&run)
-                .is_none_or(|seen| !seen.serves || now.duration_since(seen.since) < FILLED)
+            && memory.seen.get(&run).is_none_or(|seen| {
+                !seen.serves || now.duration_since(seen.since) < FILLED || !is_admitted(pod)
+            })
     })
 }
 
@@ -131,6 +130,8 @@ pub(crate) fn plan(
     let own: BTreeMap<_, &Member<'_>> =
         members.all.values().filter_map(|member| Some((&member.pod?.metadata.uid, member))).collect();
     let (mut stays, mut leave) = (false, Vec::new());
+    // The members that keep their clients, and those that are connected and wait for theirs, with their identity after `FILLED`.
+    let (mut witnesses, mut returned) = (Vec::new(), Vec::new());
     for pod in input.observation.kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod)) {
         let serving = match own.get(&pod.metadata.uid) {
             _ if crate::site::members::removed::is_pod_leaving(&input.observation.kubernetes, pod) => {
@@ -148,20 +149,32 @@ pub(crate) fn plan(
             now.duration_since(since)
         };
         match serving {
-            Serving::Unknown => stays |= is_sent_to(pod),
+            Serving::Unknown => {
+                stays |= is_sent_to(pod);
+                // The operator does not assess a suspended member, which may serve all the same.
+                let run = identity::incarnation(pod).filter(|_| is_admitted(pod));
+                witnesses.extend(run.and_then(|run| input.memory.identities.get(&run).copied()));
+            }
             Serving::Unavailable => leave.extend(is_sent_to(pod).then_some(pod)),
             Serving::Serves(run) => {
                 let unheard = is_unheard(input, &run);
+                let id = input.memory.identities.get(&run).copied();
                 let rest = FILLED - lasts(run, true);
                 if rest.is_positive() {
                     step.wake_within(rest);
-                } else if !is_sent_to(pod) {
-                    step.actions.push(send(pod, true));
+                }
+                if is_admitted(pod) {
+                    witnesses.extend(id);
+                    // An earlier release has set only the label.
+                    step.actions
+                        .extend((!pod.annotations().contains_key(MEMBER_ADMITTED)).then(|| send(pod, true)));
+                } else {
+                    returned.push((pod, id.filter(|_| !rest.is_positive())));
                 }
                 if unheard {
                     step.wake_within(SOON);
                 }
-                stays |= is_sent_to(pod) || !rest.is_positive();
+                stays |= is_admitted(pod);
             }
             Serving::Fails(run, why) => {
                 if lasts(run, false) >= FAILS {
@@ -174,10 +187,36 @@ pub(crate) fn plan(
             }
         }
     }
+    // The Pod on a Node without power keeps its label. Without an endpoint that answers, old keys are better than no service.
+    let garage = &input.observation.garage;
+    witnesses.retain(|id| garage.workers.get(id).is_some_and(Result::is_ok));
+    for (pod, id) in returned {
+        if id.is_some_and(|id| {
+            witnesses.is_empty() || witnesses.iter().any(|it| has_pushed_to(garage, *it, id))
+        }) {
+            step.actions.push(send(pod, true));
+            stays = true;
+        } else if !witnesses.is_empty() {
+            leave.extend(is_sent_to(pod).then_some(pod));
+            step.wake_within(SOON);
+        }
+    }
     // Keep the last endpoint, because a Service without endpoints is never better.
     if stays {
         step.actions.extend(leave.into_iter().map(|pod| send(pod, false)));
     }
+}
+
+/// Whether clients were sent to this very process. A Pod keeps its label when its Node reboots.
+fn is_admitted(pod: &Pod) -> bool {
+    is_sent_to(pod)
+        && pod.annotations().get(MEMBER_ADMITTED).is_none_or(|it| Some(it) == keys::admission(pod).as_ref())
+}
+
+fn has_pushed_to(garage: &GarageView, witness: NodeId, member: NodeId) -> bool {
+    let view = garage.peer_views.as_ref().and_then(|views| views.get(&witness)?.as_ref().ok());
+    let workers = garage.workers.get(&witness).and_then(|it| it.as_ref().ok());
+    view.is_some_and(|it| it.up.contains(&member)) && workers.is_some_and(|it| keys::has_pushed(it))
 }
 
 /// Whether a rollout restarts this member next.
@@ -223,7 +262,7 @@ pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Opti
          space on it"
     } else {
         "is running but fails client requests, because its metadata database is damaged. Clients are sent \
-         to the other members. Take it out of service; see 'Only the database is damaged' in the manual"
+         to the other members, if there are any. See 'Only the database is damaged' in the manual"
     })
 }
 
@@ -242,5 +281,11 @@ fn is_unheard(input: &Input<'_>, run: &Incarnation) -> bool {
 fn send(pod: &Pod, to_it: bool) -> Action {
     let patch = PatchBuilder::new().test(["metadata", "uid"], pod.metadata.uid.clone().unwrap_or_default());
     let key = ["metadata", "labels", label::API_SERVING];
-    pods::pod_patch(pod, if to_it { patch.add(key, SERVES) } else { patch.remove(key) })
+    let patch = match keys::admission(pod).filter(|_| to_it) {
+        Some(process) => (patch.ensure_map("annotations", !pod.annotations().is_empty()))
+            .add(["metadata", "annotations", MEMBER_ADMITTED], process)
+            .add(key, SERVES),
+        None => patch.remove(key),
+    };
+    pods::pod_patch(pod, patch)
 }

@@ -4,6 +4,8 @@
 //! site may lose a node again, and the budget counts only labelled Pods. A recreated Pod starts without the label, which closes
 //! the budget even while the operator is down. A second budget protects the Pods without the label.
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, label};
 use holdfast_crds::reports::conditions::PoolsReason;
@@ -182,6 +184,14 @@ impl Guard {
             actions.extend(self.unlabels.iter().chain(&self.labels).cloned());
         }
         actions
+    }
+
+    /// Whether a budget has yet to be closed for an operation. One that the API server has `refused` is not waited for.
+    pub(crate) fn is_closing(&self, view: &KubernetesView, refused: &BTreeMap<String, String>) -> bool {
+        let mut wanted = self.budgets(State::Whole, true).into_iter();
+        wanted.any(|it| {
+            !refused.contains_key(&it.target().to_string()) && self.apply(it, view, &mut Vec::new()).is_some()
+        })
     }
 
     fn apply(&self, budget: Object, view: &KubernetesView, problems: &mut Vec<Problem>) -> Option<Action> {

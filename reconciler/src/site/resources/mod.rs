@@ -2,6 +2,7 @@
 
 pub mod clients;
 pub mod eviction;
+pub(crate) mod foreign_service;
 pub(crate) mod monitoring;
 pub(crate) mod objects;
 pub(crate) mod owners;

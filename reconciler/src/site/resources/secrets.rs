@@ -372,3 +372,20 @@ fn annotate(
         dry_run: false,
     }
 }
+
+/// Y2: the Secrets that a change of the RPC secret creates: that with the `next` value, and the copy of the tokens.
+pub(crate) fn after_change(
+    site: &Site,
+    secrets: &BTreeMap<String, Arc<Secret>>,
+    next: &[u8; 32],
+    old: &str,
+) -> Result<Vec<Object>, String> {
+    let (values, old) = (credential_values(site, secrets)?, old.to_owned());
+    let rpc = Rpc { secret: &Secret::default(), bytes: *next, replaces: Some(&old) };
+    let revision = revision(&site.id, &rpc, &values);
+    let name = names::static_credentials_name(&site.id.name, &revision);
+    Ok(vec![
+        rpc::object(site, next, Some(&old)),
+        credentials_object(&site.id, &name, &revision, &rpc, &values),
+    ])
+}

@@ -7,19 +7,19 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::ALLOW_START;
 use holdfast_crds::reports::conditions::PoolsReason;
-use holdfast_crds::storage::start::{LIST_FILE, List};
+use holdfast_crds::storage::start::{self, AUTHORITIES_FILE, LIST_FILE, List, Place};
 use holdfast_crds::text::list;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use crate::act::{Action, Kind, Object};
-use crate::observe::KubernetesView;
+use crate::observe::{KubernetesView, Observation};
 use crate::site::desired::model::Site;
 use crate::site::members::disk_check::report;
 use crate::site::members::member::{Member, Roster};
 use crate::site::problem::{Condition, Problem};
-use crate::site::render::disk_check::{self, list_name};
+use crate::site::render::disk_check::{self, AUTHORITIES, list_name};
 use crate::site::render::labels;
 use crate::site::resources::owners;
 use crate::site::{Input, pods, recovery};
@@ -27,6 +27,31 @@ use crate::site::{Input, pods, recovery};
 /// The list that a new Pod would mount.
 fn published(cluster: &ClusterId, view: &KubernetesView) -> Option<List> {
     serde_json::from_str(view.config_maps.get(&list_name(cluster))?.data.as_ref()?.get(LIST_FILE)?).ok()
+}
+
+/// Where a new Pod would run.
+fn place(cluster: &ClusterId, view: &KubernetesView) -> Place {
+    let bundle = view.config_maps.get(AUTHORITIES).and_then(|it| it.data.as_ref()?.get(AUTHORITIES_FILE));
+    Place::new(cluster, bundle.map_or("", String::as_str))
+}
+
+/// N73: why the check in the next Pod would refuse a member that runs with its role.
+pub(crate) fn would_refuse(view: &KubernetesView, pod: &Pod, template: &PodSpec) -> Option<String> {
+    let (earlier, member) = (report(pod).filter(|it| it.refusal.is_none())?, pods::member_of(pod));
+    let cluster = view.cluster.id().filter(|it| disk_check::is_for(template, it))?;
+    let record = view.garage_nodes.as_ref()?.values().find(|it| it.member() == member)?;
+    let status = record.status.as_ref().filter(|it| it.in_layout && it.connected)?;
+    // The first check of a disk sees no identity. During a replacement, the record still has the old one.
+    let is_own =
+        |id: &NodeId| earlier.identity.map_or_else(|| !recovery::retired(view).contains(id), |it| it == *id);
+    let list = published(&cluster, view);
+    let why =
+        start::next_refusal(status.node_id.filter(is_own)?, &earlier, &place(&cluster, view), list.as_ref())?;
+    Some(format!(
+        "the disk check would refuse it. First fix what NodeLocalPoolsReady reports, so that the operator updates ConfigMap {}. The \
+         check would say: {why}",
+        list_name(&cluster)
+    ))
 }
 
 /// Why a new Pod could still start with this identity.
@@ -40,7 +65,8 @@ pub(crate) fn admits(id: NodeId, view: &KubernetesView) -> Option<String> {
         .then(|| format!("ConfigMap {} does not list its old identity as retired yet", list_name(&cluster)))
 }
 
-fn wanted(site: &Site, members: &Roster<'_>, view: &KubernetesView) -> List {
+fn wanted(site: &Site, members: &Roster<'_>, observation: &Observation) -> List {
+    let Observation { kubernetes: view, garage } = observation;
     let mut list =
         published(&site.id, view).filter(|list| list.cluster_uid == site.id.uid).unwrap_or_default();
     list.cluster_uid.clone_from(&site.id.uid);
@@ -55,6 +81,12 @@ fn wanted(site: &Site, members: &Roster<'_>, view: &KubernetesView) -> List {
             list.residents.remove(&id);
         }
     }
+    // An identity that the operator remembers does not show that its process still runs, but an answer does.
+    let answers = |id: &NodeId| garage.workers.get(id).is_some_and(Result::is_ok);
+    list.vouch(
+        &place(&site.id, view),
+        &members.all.values().filter_map(Member::identity).filter(answers).collect(),
+    );
     list
 }
 
@@ -62,15 +94,15 @@ fn wanted(site: &Site, members: &Roster<'_>, view: &KubernetesView) -> List {
 pub(crate) fn publish(
     site: &Site,
     members: &Roster<'_>,
-    view: &KubernetesView,
+    observation: &Observation,
     problems: &mut Vec<Problem>,
 ) -> Option<Action> {
-    let name = list_name(&site.id);
+    let (name, view) = (list_name(&site.id), &observation.kubernetes);
     let found = view.config_maps.get(&name);
     if site.own_image.is_none() && found.is_none() {
         return None;
     }
-    let list = wanted(site, members, view);
+    let list = wanted(site, members, observation);
     let data = json!({ LIST_FILE: json!(list).to_string() });
     let Some(found) = found else {
         let (labels, owners) = (labels::cluster(&site.id), labels::owner(&site.id));

@@ -7,6 +7,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::names::tag;
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::PoolsReason;
 
 use crate::act::{Action, same_change};
@@ -220,7 +221,11 @@ pub(crate) fn plan(
         // Gateways too: no version settles without them.
         if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_there(id)) {
             let (what, way_out) = if role.is_storage() {
-                ("storage node", replacement_of(*down, role, members))
+                let remedies = Remedies::of(&input.observation.kubernetes.cluster);
+                (
+                    "storage node",
+                    remedies.advise(Remedy::Rescue, &replacement_of(*down, role, members)).to_owned(),
+                )
             } else {
                 ("gateway", "if it is permanently gone, remove its role".to_owned())
             };

@@ -9,12 +9,13 @@ use serde_json::{Value, json};
 
 use super::world::{World, id, now};
 use crate::act::Kind;
+use crate::garage::{FULL_TABLES, WorkerState};
 use crate::observe::{GarageView, Observation, PeerView, Silence};
 use crate::site::resources::clients::{Seen, is_unsure};
 use crate::site::{Input, SitePlan};
 use crate::site_plan::step;
 use crate::testing::sim::observe::{ReadFault, observe};
-use crate::testing::sim::{Garage, GarageVersion};
+use crate::testing::sim::{Garage, GarageVersion, answers};
 
 const LABEL: &str = "garage.rajsingh.info/api-serving";
 const PODS: [&str; 3] = ["site-a-storage-fast-kn-1", "site-a-storage-fast-kn-2", "site-a-storage-fast-kn-3"];
@@ -24,13 +25,15 @@ struct Site {
     world: World,
     seen: Seen,
     at: Timestamp,
+    /// The pushes of the keys wait for an address that has vanished.
+    pushes_hang: bool,
 }
 
 impl Site {
     fn new() -> Self {
         let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
         world.settle();
-        Self { world, seen: Seen::new(), at: now() }
+        Self { world, seen: Seen::new(), at: now(), pushes_hang: false }
     }
 
     fn plan(&self, observation: &Observation) -> SitePlan {
@@ -50,6 +53,16 @@ impl Site {
     fn reconcile(&mut self, change: impl FnOnce(&mut BTreeMap<NodeId, Result<PeerView, Silence>>)) {
         self.at += SignedDuration::from_secs(20);
         let mut observation = self.world.observe_views();
+        let worker = |table| crate::garage::Worker {
+            name: format!("{table} sync").into(),
+            ..answers::worker(1, "", WorkerState::Idle, 0, Some(self.pushes_hang.into()))
+        };
+        observation.garage.workers = self
+            .world
+            .running()
+            .into_iter()
+            .map(|(_, id)| (id, Ok(FULL_TABLES.map(worker).into())))
+            .collect();
         change(observation.garage.peer_views.as_mut().unwrap());
         let planned = self.plan(&observation);
         planned.actions.iter().for_each(|action| self.world.perform(action));
@@ -198,4 +211,44 @@ fn a_member_that_cannot_read_its_database_is_named_and_clients_leave_it() {
     }
     let one_error = |garage: &mut GarageView| drop(garage.workers.insert(id(0x22), workers(1)));
     assert!(reported(&site, &one_error).wake_after.is_none());
+}
+
+#[test]
+fn a_returning_member_gets_clients_once_the_keys_were_pushed_unless_no_other_has_any() {
+    let reboot = |site: &mut Site, pod: &str| {
+        site.world.edit(Kind::Pod, pod, |it| it["status"]["containerStatuses"][0]["restartCount"] = 1.into());
+    };
+    let mut site = Site::new();
+    site.passes(2);
+    site.pushes_hang = true;
+    site.world.objects.retain(|target, _| target.name != PODS[2]);
+    site.world.settle();
+    reboot(&mut site, PODS[1]);
+    site.passes(5);
+    assert_eq!(site.sent_to(), PODS[..1]);
+
+    let mut alone = Site { world: site.world.clone(), seen: site.seen.clone(), ..site };
+    reboot(&mut alone, PODS[0]);
+    alone.passes(2);
+    assert_eq!(alone.sent_to(), PODS[1..]);
+
+    site.pushes_hang = false;
+    site.passes(1);
+    assert_eq!(site.sent_to(), PODS);
+}
+
+#[test]
+fn the_pod_on_a_dead_node_takes_no_clients_from_members_that_have_rebooted() {
+    let mut site = Site::new();
+    site.passes(2);
+    site.world.disks.remove("kn-3");
+    for pod in &PODS[..2] {
+        site.world.edit(Kind::Pod, pod, |it| it["status"]["containerStatuses"][0]["restartCount"] = 1.into());
+    }
+    for _ in 0..3 {
+        site.reconcile(|views| {
+            views.values_mut().flatten().for_each(|it| it.health.partitions_quorum = it.health.partitions)
+        });
+        assert_eq!(site.sent_to(), PODS);
+    }
 }

@@ -132,7 +132,7 @@ fn a_node_that_cannot_get_the_image_is_named_with_the_ways_out() {
         "ImagePullBackOff",
         "spec.imagePullSecrets",
         "members.postponeLifecycle=false",
-        "delete the Pod after that too",
+        "a new Pod does not need this image",
     ] {
         assert!(reported.message.contains(word), "{word}: {}", reported.message);
     }

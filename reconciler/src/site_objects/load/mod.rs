@@ -23,6 +23,8 @@ use crate::observe::{Endpoint, KubernetesView};
 use crate::site::members::identity;
 pub(crate) use crate::site::pods::ADMIN_TOKEN;
 use crate::site::pods::{METRICS_TOKEN, token_key};
+use crate::site::render::disk_check;
+use crate::site::resources::foreign_service;
 use crate::site::updates::running_config::{self, Source};
 use crate::site::{Incarnation, Memory, Settings};
 use crate::site_plan::secrets_to_read;
@@ -152,7 +154,7 @@ where
     Ok(answer(K::KIND, name, api.list(&named)).await?.into_iter().next().map(Arc::new))
 }
 
-/// Reads the Services that have the names of the members' RPC Services, and may be the user's.
+/// Reads the Services that have the names of the members' RPC Services, and may be the user's. Also looks for one of another Garage.
 async fn read_services(
     view: &mut KubernetesView,
     client: &kube::Client,
@@ -162,6 +164,17 @@ async fn read_services(
     for name in objects::services_to_read(view) {
         let found = list_one(&api, &name).await?;
         Arc::make_mut(&mut view.services).extend(found.map(|service| (name, service)));
+    }
+    if foreign_service::is_possible(view) {
+        let (all, mut pods) = (ListParams::default(), Vec::new());
+        let services = answer("the Services of", namespace, api.list(&all)).await?.items;
+        if foreign_service::is_new(view) {
+            pods = answer("the Pods of", namespace, Api::namespaced(client.clone(), namespace).list(&all))
+                .await?
+                .items;
+        }
+        let found = foreign_service::find(view, &services, &pods);
+        view.refused_pods.extend(found.map(|why| (foreign_service::KEY.to_owned(), why)));
     }
     Ok(())
 }
@@ -173,7 +186,9 @@ async fn read_referenced_config_maps(
     namespace: &str,
 ) -> Result<(), String> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
-    for name in referenced(view, restart::Source::ConfigMap) {
+    let mut names = referenced(view, restart::Source::ConfigMap);
+    names.extend(view.templates().find_map(disk_check::of).map(|_| disk_check::AUTHORITIES.to_owned()));
+    for name in names {
         if view.config_maps.contains_key(&name) {
             continue;
         }

@@ -45,6 +45,10 @@ pub(crate) struct Scene {
     /// Replaces the proof, which this world's Garage cannot run.
     pub proof: Option<ProofDecision>,
     pub keys: Result<Keys, String>,
+    /// What the API server says to a new Secret.
+    pub secrets: Result<(), String>,
+    /// The Pods that try images.
+    pub trial_pods: BTreeMap<String, std::sync::Arc<Pod>>,
     pub entropy: [u8; 32],
     pub now: Timestamp,
     federation: Option<(Survey, Vec<Probe>, Attempts)>,
@@ -146,6 +150,8 @@ impl World {
             gateways: None,
             proof: None,
             keys: Ok(Keys::default()),
+            secrets: Ok(()),
+            trial_pods: BTreeMap::new(),
             entropy: [self.version.to_le_bytes()[0]; 32],
             now,
             federation: None,
@@ -170,6 +176,8 @@ impl World {
                         answers.pods.insert(pod.uid, Some(self.get(Kind::Pod, &pod.name).is_some())).is_some()
                     }
                     Need::Keys => answers.keys.replace(scene.keys.clone()).is_some(),
+                    Need::Secrets(_) => answers.secrets.replace(scene.secrets.clone()).is_some(),
+                    Need::TrialPods(_) => answers.trial_pods.replace(Ok(scene.trial_pods.clone())).is_some(),
                     Need::DryRun(writes) => {
                         let is_accepted = writes.iter().all(|write| self.would_accept(write));
                         let answer =

@@ -143,6 +143,7 @@ pub async fn disk_job(
     site: &Site,
     member: &MemberName,
     new: New,
+    keep: &[String],
     image: Option<&str>,
 ) -> Result<String, Failure> {
     let usage = |what: String| Failure::with(code::USAGE, what);
@@ -171,10 +172,13 @@ pub async fn disk_job(
     let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
     let (metadata, _) =
         held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
-    Ok(to_yaml(&helper_pod::spec::job(
-        site.namespace(),
-        &helper::spec(&held.member.workload, &metadata.claim, new, image),
-    )))
+    let Member { workload, mounted, .. } = &held.member;
+    let spec = if new == New::Data {
+        helper::for_new_data(workload, mounted, keep, image)?
+    } else {
+        helper::spec(workload, &metadata.claim, new, image)
+    };
+    Ok(to_yaml(&helper_pod::spec::job(site.namespace(), &spec)))
 }
 
 /// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.

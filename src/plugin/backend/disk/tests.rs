@@ -9,7 +9,7 @@ use std::process::Command;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::replace_disk::{Selection, Swap};
-use holdfast_reconciler::operations::replace_disk::backend::disk::swap;
+use holdfast_reconciler::operations::replace_disk::backend::disk::{swap, text};
 use holdfast_reconciler::operations::replace_disk::helper_pod::{self, Helper};
 use holdfast_reconciler::site_requests::ErrorKind;
 use serde_json::{Value, json};
@@ -219,7 +219,7 @@ fn a_new_data_disk_is_marked_and_forgotten_about_and_the_identity_stays() {
     }
     let old = "disk /srv/data; mkdir node/srv/meta; touch node/srv/meta/data_layout node/srv/meta/node_key";
     for ran in each(old, &pool(META, DATA), New::Data, &[]) {
-        ran.left(&[MARKERS[0], "/srv/meta/node_key"]);
+        ran.left(&[MARKERS[0], "/srv/meta/data_layout.replaced", "/srv/meta/node_key"]);
     }
 }
 
@@ -356,6 +356,35 @@ fn a_data_disk_that_garage_has_used_is_not_taken_for_a_new_one() {
             "/srv/data contains files of Garage",
             &["/srv/data/garage-marker", "/srv/meta/data_layout", "/srv/meta/node_key"],
         );
-        in_a_job(metadata, &job).left(&[MARKERS[0], "/srv/meta/node_key"]);
+        in_a_job(metadata, &job).left(&[MARKERS[0], "/srv/meta/data_layout.replaced", "/srv/meta/node_key"]);
     }
+}
+
+#[test]
+fn the_script_and_the_job_refuse_a_used_data_disk() {
+    let used = "disk /srv/meta; disk /srv/data; touch node/srv/data/garage-marker";
+    for ran in each(used, &pool(META, DATA), New::All, &[]) {
+        ran.refused("/srv/data contains files of Garage", &["/srv/data/garage-marker"]);
+    }
+    let setup = format!("{used} node/srv/meta/node_key node/srv/meta/data_layout");
+    for ran in each(&setup, &pool(META, DATA), New::Data, &[]) {
+        ran.refused(
+            "contains files of Garage",
+            &["/srv/data/garage-marker", "/srv/meta/data_layout", "/srv/meta/node_key"],
+        );
+    }
+}
+
+#[test]
+fn a_data_disk_that_is_named_stays() {
+    let site = site_in("OutOfService", &pool(META, DATA));
+    let script = |keep: &str| text_keeping(&site, "kn-2", New::All, &[keep.to_owned()], &[], None);
+    for keep in ["data", "/srv/data/"] {
+        in_a_shell(
+            "disk /srv/meta; disk /srv/data; touch node/srv/data/garage-marker",
+            &script(keep).unwrap(),
+        )
+        .left(&[MARKERS[0], "/srv/data/garage-marker", MARKERS[1]]);
+    }
+    assert!(script("metadata").unwrap_err().what.ends_with("it has data (/srv/data)"));
 }

@@ -138,6 +138,9 @@ async fn serve(State(server): State<Server>, method: Method, uri: Uri, body: Byt
             }
             return (StatusCode::CREATED, body).into_response();
         }
+        if path.ends_with("/services") || path.ends_with("/pods") {
+            return json!({"metadata": {}, "items": []}).to_string().into_response();
+        }
         refused(404, "NotFound")
     })
 }

@@ -263,6 +263,13 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_
 fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
     let mut world = World::on(Backend::Claims);
     world.kube.settings.own_image = Some("registry.example/garage-holdfast:0.1.0".to_owned());
+    // The Pods have run that image, so it needs no trial.
+    for index in 0..3 {
+        let init = json!([{"name": "init", "image": world.kube.settings.own_image}]);
+        world.kube.edit(Kind::Pod, &format!("site-a-storage-{index}-0"), |pod| {
+            pod["spec"]["initContainers"] = init
+        });
+    }
     world.annotate(ALLOW_START, Some(&old().to_string()));
     world.turn_to(Phase::RepairingPins);
     turns(&mut world, 10);

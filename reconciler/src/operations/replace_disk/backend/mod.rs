@@ -7,7 +7,7 @@ use holdfast_crds::ids::MemberRef;
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_IMAGE;
 use holdfast_crds::operations::replace_disk::{Record, Step, Swap, VolumeOfClaim};
 use holdfast_crds::reports::status::Time;
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod, PodSpec};
 use serde_json::{Value, json};
 
 use self::claims::Member;
@@ -39,6 +39,8 @@ pub struct Disks {
     pub is_deleting: bool,
     /// The Pod that must work on the disks, if one must.
     pub pod: Option<Pod>,
+    /// What an administrator must do before the member is stopped.
+    pub(crate) before_hold: Option<String>,
     /// What an administrator must do before that Pod can run.
     pub before_check: Option<String>,
     /// What to do about disks that fail the check.
@@ -59,6 +61,7 @@ impl Default for Disks {
             missing: Vec::new(),
             is_deleting: false,
             pod: None,
+            before_hold: None,
             before_check: None,
             if_refused: "Correct that".to_owned(),
             before_release: None,
@@ -179,6 +182,30 @@ impl Objects {
                 claims::helper::check(&member.workload, &member.mounted, &swap, &nodes, image(site, record))
             }
         }))
+    }
+
+    /// H50: why the member must keep running until it can get new volumes.
+    pub(crate) async fn lack_of_volumes(
+        &self,
+        api: &Api,
+        site: &Site,
+        record: &Record,
+        machine: Machine,
+    ) -> Result<Option<String>, Error> {
+        match self {
+            Self::Pool(_) => Ok(None),
+            Self::Claims(member) => {
+                Box::pin(claims::fresh::lack_of_volumes(api, site, member, record, machine)).await
+            }
+        }
+    }
+
+    /// The template of the member's Pod.
+    pub(crate) fn template(&self) -> Option<&PodSpec> {
+        match self {
+            Self::Pool(helper) => Some(&helper.template),
+            Self::Claims(member) => member.workload.spec.as_ref()?.template.spec.as_ref(),
+        }
     }
 
     /// H50: the object for the new disks that the API server would refuse, and why.

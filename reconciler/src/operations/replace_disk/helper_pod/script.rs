@@ -55,7 +55,7 @@ fn line(step: &Step) -> String {
         Step::Chown { path, user, group: Some(group) } => call(&format!("chown {user}:{group}"), path),
         Step::Chown { path, user, group: None } => call(&format!("chown {user}"), path),
         Step::Mark(path) => call("mark", path),
-        Step::ForgetData(path) => call("rm -f", path) + "/data_layout",
+        Step::ForgetData(path) => call("forget_data", path),
         Step::MoveDatabase(path) => call("move_database", path),
         Step::ShowSpace(path) => call("df -h", path),
         Step::Done => "echo 'Done. Release the hold next.'".to_owned(),

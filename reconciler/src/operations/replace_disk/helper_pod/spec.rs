@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use serde_json::{Value, json};
 
 use super::{DEADLINE_SECONDS, script};
+use crate::backend::trial_pod::without_mesh;
 use crate::operations::replace_disk::helper_pod::task::{COMMAND, Task};
 use crate::site_requests::Error;
 
@@ -108,11 +109,6 @@ pub fn assign(spec: &mut Value, task: &Task) {
     };
     // Kubernetes expands `$(NAME)`, and turns `$$` into `$`.
     container[field] = words.iter().map(|word| word.replace('$', "$$")).collect();
-}
-
-/// The proxy of a service mesh would keep running after the task, which needs no network.
-fn without_mesh() -> Value {
-    json!({"labels": {"sidecar.istio.io/inject": "false"}, "annotations": {"linkerd.io/inject": "disabled"}})
 }
 
 /// The Pod with this spec.

@@ -46,7 +46,7 @@ require_no_identity() {
 }
 # The name of a block begins with 64 hexadecimal digits.
 require_unused() {
-  used="$1 contains files of Garage, so it is not a new disk."
+  used="$1 contains files of Garage, so it is not a new disk. A proof would delete its blocks. Mount an empty disk, or see 'A data disk stays' in the manual."
   for name in node_key garage-marker db.lmdb db.sqlite db.fjall; do
     [ ! -e "$1/$name" ] || refuse "$used"
   done
@@ -58,6 +58,14 @@ require_unused() {
     done
   done
 }
+# The member may go back to any of its earlier disks, so their records stay.
+forget_data() {
+  [ -e "$1/data_layout" ] || return 0
+  cat "$1/data_layout" >>"$1/data_layout.replaced"
+  chmod a+r "$1/data_layout.replaced"
+  rm "$1/data_layout"
+}
+
 mark() { [ -e "$1/.garage-volume-id" ] || touch "$1/.garage-volume-id"; }
 move_database() {
   old=$1/damaged-$(date +%s)

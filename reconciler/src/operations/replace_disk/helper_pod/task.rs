@@ -48,7 +48,7 @@ pub enum Step {
     Chown { path: String, user: i64, group: Option<i64> },
     /// Creates the marker file that lets Garage's Pod start (N7).
     Mark(String),
-    /// Removes the record of the data directories from a metadata directory.
+    /// Sets the record of the data directories aside, where only the disk check reads it.
     ForgetData(String),
     /// Moves the database into a subdirectory.
     MoveDatabase(String),

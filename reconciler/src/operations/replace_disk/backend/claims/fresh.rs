@@ -11,9 +11,11 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt as _;
 
 use super::helper::Nodes;
+use super::supply::Supply;
 use super::{Member, aside, back, kept, plan, storage};
 use crate::controller_runtime::admission::Freed;
 use crate::operations::replace_disk::backend::{Disks, Preview};
+use crate::operations::replace_disk::case::{self, Fault};
 use crate::operations::replace_disk::next::Next;
 use crate::site_requests::machines::Machine;
 use crate::site_requests::{Api, Error, Site};
@@ -65,7 +67,7 @@ pub(super) fn too_few_free(old: &[PersistentVolume], all: &[PersistentVolume]) -
         (free < needed).then(|| {
             format!(
                 "StorageClass {} has {free} of the {needed} free PersistentVolumes that the new claims need. Unless it has a \
-                 provisioner, create them on the new disks; the member stays stopped until they exist",
+                 provisioner, create them on the new disks; the replacement cannot do without them",
                 Quoted(name.as_deref().unwrap_or_default())
             )
         })
@@ -138,6 +140,37 @@ pub fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> Nodes<'a>
         || Nodes::Except(occupied_nodes(&site.cluster, site.members(), swap.member).into_keys().collect()),
         Nodes::Only,
     )
+}
+
+/// H50: why a member that works must not be stopped yet. With `pause`, the volumes can be created only after it has stopped.
+pub(crate) async fn lack_of_volumes(
+    api: &Api,
+    site: &Site,
+    member: &Member,
+    record: &Record,
+    machine: Machine,
+) -> Result<Option<String>, Error> {
+    let (name, swap) = (&member.name, record.swap());
+    if record.pause || case::is_off(site, name) || Fault::of(site, name, machine).is_some() {
+        return Ok(None);
+    }
+    let node = match nodes(site, &swap, machine) {
+        Nodes::Only(node) => api.node(node).await?,
+        Nodes::Except(_) => None,
+    };
+    // A claim that the operator does not manage is created again as it is.
+    let new = member.selected(swap.new).filter_map(|(mounted, found)| {
+        member.empty_claim(mounted, &plan::Found::default()).ok().or_else(|| found.claim.clone())
+    });
+    let claims: Vec<_> = new.collect();
+    let supply = Supply { classes: api.storage_classes().await?, volumes: api.volumes().await? };
+    let otherwise = if record.is_rebuild {
+        ""
+    } else {
+        ". If the old disk must be taken out first, use the option pause (--pause)"
+    };
+    let lack = supply.serves(&claims, node.as_ref()).err();
+    Ok(lack.map(|why| format!("{name} stays in service, because {why}{otherwise}")))
 }
 
 /// H50: asks the API server whether it would admit the new claims in place of the old ones. Returns its first refusal.

@@ -9,6 +9,7 @@ use super::plan::Mounted;
 use crate::operations::replace_disk::backend::disk::{self, New};
 use crate::operations::replace_disk::helper_pod::spec::copy;
 use crate::operations::replace_disk::helper_pod::{DEADLINE_SECONDS, Helper, assign};
+use crate::site_requests::Error;
 use holdfast_crds::operations::replace_disk::METADATA;
 use holdfast_crds::operations::replace_disk::Swap;
 
@@ -85,21 +86,44 @@ pub fn check(
         }
         required["nodeSelectorTerms"] = terms.into();
     }
-    let path = |one: &Mounted| format!("/volumes/{}", one.volume);
     let new: Vec<String> = mounted.iter().filter(|one| swap.new.includes(&one.volume)).map(path).collect();
+    require_unused(&mut spec, mounted, &new);
+    // It counts from when the Pod has a Node, and covers attaching the volumes.
+    spec["activeDeadlineSeconds"] = json!(3 * DEADLINE_SECONDS);
+    spec
+}
+
+/// The spec of the Pod of `disk --new data`, for data disks that were replaced behind their volumes. `keep` names the others.
+pub fn for_new_data(
+    workload: &StatefulSet,
+    mounted: &[Mounted],
+    keep: &[String],
+    image: &str,
+) -> Result<Value, Error> {
+    let data = mounted.iter().filter(|one| one.volume != METADATA);
+    let data: Vec<_> = data.map(|one| (one.volume.clone(), path(one))).collect();
+    let staying = disk::staying(&data, keep)?;
+    let new: Vec<String> =
+        data.into_iter().map(|(_, path)| path).filter(|it| !staying.contains(it)).collect();
+    let mut spec = spec(workload, "", New::Data, image);
+    require_unused(&mut spec, mounted, &new);
+    Ok(spec)
+}
+
+fn path(one: &Mounted) -> String {
+    format!("/volumes/{}", one.volume)
+}
+
+/// Mounts all claims, and has the Pod check those at the paths `new`.
+fn require_unused(spec: &mut Value, mounted: &[Mounted], new: &[String]) {
     spec["volumes"] = mounted
         .iter()
         .map(|one| json!({"name": one.volume, "persistentVolumeClaim": {"claimName": one.claim}}))
         .collect();
-    let container = &mut spec["containers"][0];
-    container["volumeMounts"] =
+    spec["containers"][0]["volumeMounts"] =
         mounted.iter().map(|one| json!({"name": one.volume, "mountPath": path(one)})).collect();
-    let metadata =
-        mounted.iter().find(|one| one.volume == METADATA && !swap.new.includes(METADATA)).map(path);
-    assign(&mut spec, &disk::require_unused(&new, metadata.as_deref()));
-    // It counts from when the Pod has a Node, and covers attaching the volumes.
-    spec["activeDeadlineSeconds"] = json!(3 * DEADLINE_SECONDS);
-    spec
+    let metadata = mounted.iter().find(|one| one.volume == METADATA).map(path).filter(|it| !new.contains(it));
+    assign(spec, &disk::require_unused(new, metadata.as_deref()));
 }
 
 fn push(list: &mut Value, item: Value) {

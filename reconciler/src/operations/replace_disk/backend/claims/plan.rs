@@ -79,8 +79,8 @@ impl Stopped<'_> {
         });
         let Some(maintenance) = maintenance else {
             return refuse(format!(
-                "{member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{arguments} {member}` (with \
-                 --unverified if the member is broken), then `kubectl holdfast wait{arguments} --for hold`"
+                "{member} is not out of service, so Garage may be running. {}",
+                self.site.how_to_hold(member)
             ));
         };
         // No kubelet will report the end of the process: its Node is gone, or its Pod was gone before the hold.

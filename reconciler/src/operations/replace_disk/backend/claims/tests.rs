@@ -340,7 +340,7 @@ fn the_check_is_scheduled_as_garage_would_be() {
     assert!(
         script.ends_with(
             "node=''\nrequire_unused /volumes/data-0\nrequire_unused /volumes/data-1\nrequire_stopped /volumes/metadata\n\
-             require_identity /volumes/metadata\nrm -f /volumes/metadata/data_layout\n"
+             require_identity /volumes/metadata\nforget_data /volumes/metadata\n"
         ),
         "{script}"
     );

@@ -7,6 +7,7 @@ mod work;
 
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
+use holdfast_crds::operations::replace_disk::METADATA;
 use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::resources::v1beta2::NodeLocalPool;
 use holdfast_crds::storage::claims::METADATA_MOUNT;
@@ -52,12 +53,42 @@ pub fn text(
     on_system_disk: &[String],
     job: Option<&Helper>,
 ) -> Result<String, Error> {
+    text_keeping(site, member, new, &[], on_system_disk, job)
+}
+
+/// The same if only some data disks are new. `keep` has the name or the directory of each other one.
+pub fn text_keeping(
+    site: &Site,
+    member: &str,
+    new: New,
+    keep: &[String],
+    on_system_disk: &[String],
+    job: Option<&Helper>,
+) -> Result<String, Error> {
     let member_name = request::member_named(site, member)?;
     let (pool, layout) = held_disks(site, &member_name)?;
-    let work = Work::new(pool, &layout, new, on_system_disk);
+    let staying = staying(&swap::directories(pool, &layout), keep)?;
+    let work = Work { staying, ..Work::new(pool, &layout, new, on_system_disk) };
     check_directories(&work, &member_name, on_system_disk)?;
     let Some(helper) = job else { return Ok(work.command()) };
     Ok(to_yaml(&helper_pod::spec::job(site.namespace(), &job::spec(&id(site)?, &member_name, &work, helper))))
+}
+
+/// The directories of the data disks that `--keep` names. `disks` has the name and the directory of each disk.
+pub(super) fn staying(disks: &[(String, String)], keep: &[String]) -> Result<Vec<String>, Error> {
+    let data = || disks.iter().filter(|(name, _)| name != METADATA);
+    let directory = |word: &String| {
+        let found = data().find(|(name, path)| name == word || *path == clean_path(word));
+        found.map(|(_, path)| path.clone()).ok_or_else(|| {
+            let all: Vec<String> = data().map(|(name, path)| format!("{name} ({path})")).collect();
+            Error::usage(format!(
+                "--keep {} is not a data disk of this member; it has {}",
+                Quoted(word),
+                all.join(", ")
+            ))
+        })
+    };
+    keep.iter().map(directory).collect()
 }
 
 fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]) -> Result<(), Error> {
@@ -122,9 +153,7 @@ pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::refused(format!(
-        "do not change the disks yet: {member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
-             {member}` (with --unverified if the member is broken), then `kubectl holdfast wait{} --for hold`",
-        site.arguments(),
-        site.arguments()
+        "do not change the disks yet: {member} is not out of service, so Garage may be running. {}",
+        site.how_to_hold(member)
     )))
 }

@@ -18,7 +18,7 @@ use holdfast_crds::operations::replace_disk::Swap;
 use holdfast_crds::operations::replace_disk::{METADATA, Selection};
 
 /// Each directory on the Node, with the name that `--new` has for it. Data paths are numbered as in the spec.
-fn directories(pool: &NodeLocalPool, layout: &DiskLayout) -> Vec<(String, String)> {
+pub(super) fn directories(pool: &NodeLocalPool, layout: &DiskLayout) -> Vec<(String, String)> {
     let mut all = vec![(METADATA.to_owned(), clean_path(&layout.metadata_host_path))];
     for data in layout.data_paths() {
         let index = pool.data_paths.iter().position(|path| clean_path(&path.path) == clean_path(&data.path));
@@ -103,13 +103,14 @@ fn how_to_select(pool: &NodeLocalPool, node: &str) -> String {
     }
 }
 
-/// The Pod of `disk --job`, which also refuses a selected directory that Garage has used before.
+/// The Pod of `disk --job`, for the selected directories.
 pub fn check(site: &Site, swap: &Swap<'_>, helper: &Helper) -> Result<Value, Error> {
     let (pool, layout) = declared_disks(site, swap.member)?;
     let new = if swap.new.includes(METADATA) { New::All } else { New::Data };
     let mut work = Work::new(pool, &layout, new, swap.on_system_disk);
     check_directories(&work, swap.member, swap.on_system_disk)?;
-    work.unused = selected(pool, &layout, swap.new);
+    let all = directories(pool, &layout).into_iter();
+    work.staying = all.filter(|(name, _)| !swap.new.includes(name)).map(|(_, path)| path).collect();
     let member = swap.successor().unwrap_or_else(|| swap.member.clone());
     let mut spec = job::spec(&id(site)?, &member, &work, helper);
     // Garage's Pod stays off the Node until this one has ended.

@@ -14,8 +14,8 @@ pub struct Work {
     pub data: Vec<Directory>,
     /// Garage's user and group; `None` where the pool names no user.
     pub owner: Option<(i64, Option<i64>)>,
-    /// The directories that Garage must never have used.
-    pub unused: Vec<String>,
+    /// The directories that keep their contents. Garage must never have used any other that may be on a new disk.
+    pub staying: Vec<String>,
 }
 
 /// One directory of a member.
@@ -47,7 +47,7 @@ impl Work {
             metadata: directory(&layout.metadata_host_path, &layout.metadata_host_path_type, false),
             data: data.map(|data| directory(&data.host_path, &data.host_path_type, data.read_only)).collect(),
             owner: owner(pool),
-            unused: Vec::new(),
+            staying: Vec::new(),
         }
     }
 
@@ -79,7 +79,7 @@ impl Work {
         let identity = if self.new == New::All { Step::RequireNoIdentity } else { Step::RequireIdentity };
         let mut steps = vec![Step::RequireStopped(metadata()), identity(metadata())];
         steps.extend(new(|it| !it.on_system_disk).map(Step::RequireDisk));
-        steps.extend(self.unused.iter().cloned().map(Step::RequireUnused));
+        steps.extend(new(|_| true).filter(|path| !self.staying.contains(path)).map(Step::RequireUnused));
 
         steps.extend(new(|_| true).map(Step::Create));
         if let Some((user, group)) = self.owner {
