@@ -9,11 +9,12 @@ use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 
-const PLANS: [&str; 4] = [
+const PLANS: [&str; 5] = [
     "group,budget,delete-claims size-typo:0 suspend:0 drain-all:0",
     "written rename-key:0 rename-bucket:0 rotate-key:0 restart-if-allowed:6",
     "pool prune-site:21",
     "group request-disk:1",
+    "group,single upgrade-operator:0 image-typo:2 hold:0 rollout:0",
 ];
 
 pub fn suite() -> Suite {

@@ -66,11 +66,22 @@ struct Blame {
     is_deleted: bool,
     /// The administrator has accepted the downtime of a change of the replication factor.
     is_announced: bool,
+    /// Since when the site, which was healthy then, has had nothing but requests.
+    healthy_at: Option<Instant>,
     outage_since: Option<Instant>,
     failed_rounds: u32,
 }
 
 impl Blame {
+    /// Whether a request has interrupted a healthy site. Even the restart of a single member makes three rounds fail.
+    fn is_interrupted(&self) -> bool {
+        let is_undisturbed = |since| self.forced_at.is_none_or(|forced| forced + NOTICED_WITHIN < since);
+        self.failed_rounds >= 3
+            && self.healthy_at.is_some_and(is_undisturbed)
+            && !self.is_announced
+            && !self.is_deleted
+    }
+
     /// Records a round of requests that began at `begun`, and returns whether the operator has taken quorum away.
     fn round(&mut self, begun: Instant, now: Instant, succeeded: bool) -> bool {
         if succeeded {
@@ -153,6 +164,12 @@ impl Clients {
         self.lock().blame.is_deleted = is_deleted;
     }
 
+    /// From now on, not even a short outage is accepted, unless the administrator causes it or was told of it.
+    pub(super) fn expect_service(&self, is_expected: bool) {
+        let blame = &mut self.lock().blame;
+        blame.healthy_at = (is_expected && blame.outage_since.is_none()).then(Instant::now);
+    }
+
     /// An announced downtime lasts until requests succeed again.
     pub(super) fn expect_downtime(&self, is_expected: bool) {
         let blame = &mut self.lock().blame;
@@ -193,12 +210,17 @@ impl Clients {
             let round = self.witness_round(turn).await;
             let (had_quorum, now) = (self.have_quorum(), Instant::now());
             let is_fault = self.lock().blame.round(begun, now, round.is_ok());
+            let is_interrupted = self.lock().blame.is_interrupted();
             match round {
                 Ok(endpoint) => {
                     if !had_quorum {
                         self.recorder.note("# requests succeed again");
                     }
                     self.app_round(endpoint).await;
+                }
+                Err(error) if is_interrupted => {
+                    self.recorder
+                        .fail(Invariant::Serving, format!("a healthy site has stopped serving: {error}"));
                 }
                 Err(error) if is_fault => self
                     .recorder
@@ -300,6 +322,20 @@ mod tests {
         let mut blame = Blame { forced_at: forced_at.map(at), is_deleted, ..Blame::default() };
         assert!(!blame.round(at(0), at(1), false) && !blame.round(at(50), at(51), true));
         (100..until).any(|second| blame.round(at(second), at(second + 1), false))
+    }
+
+    #[test]
+    fn a_short_outage_is_a_fault_only_on_a_site_that_has_had_nothing_but_requests() {
+        let now = Some(Instant::now());
+        let outage = || Blame { healthy_at: now, failed_rounds: 3, ..Blame::default() };
+        assert!(outage().is_interrupted());
+        for excused in [
+            Blame { healthy_at: None, ..outage() },
+            Blame { forced_at: now, ..outage() },
+            Blame { is_announced: true, ..outage() },
+        ] {
+            assert!(!excused.is_interrupted(), "{excused:?}");
+        }
     }
 
     #[test]

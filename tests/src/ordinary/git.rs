@@ -70,6 +70,7 @@ pub(super) fn anti_affinity() -> Value {
 fn cluster(site: &Site, shape: &Shape, members: usize) -> Value {
     let mut cluster = site.garage_cluster();
     cluster["spec"]["network"] = json!({"rpcPingTimeout": "2s", "rpcTimeout": "7s"});
+    cluster["spec"]["replication"]["factor"] = members.min(3).into();
     let storage = &mut cluster["spec"]["storage"];
     let selector = json!({format!("bed/{}", site.namespace): ""});
     if shape.has(Trait::Pool) {
@@ -84,7 +85,7 @@ fn cluster(site: &Site, shape: &Shape, members: usize) -> Value {
         storage["affinity"] = anti_affinity();
     }
     if shape.has(Trait::Budget) {
-        storage["podDisruptionBudget"] = json!({"enabled": true, "minAvailable": members - 1});
+        storage["podDisruptionBudget"] = json!({"enabled": true, "minAvailable": (members - 1).max(1)});
     }
     if shape.has(Trait::DeleteClaims) {
         storage["pvcRetentionPolicy"] = json!({"whenDeleted": "Delete", "whenScaled": "Delete"});

@@ -29,6 +29,8 @@ pub enum Invariant {
     Safe,
     /// Only the administrator takes quorum away.
     Quorum,
+    /// A healthy site keeps serving through every request that states no downtime.
+    Serving,
     /// After the mistakes are undone, the printed next steps end in a healthy, proven site.
     Recovery,
     /// The test itself could not go on.

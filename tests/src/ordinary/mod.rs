@@ -21,6 +21,7 @@ use futures::future::join_all;
 use tokio::sync::{Mutex, RwLock};
 use tokio::time::Instant;
 
+use actions::Topic;
 pub use invariants::{Fault, Invariant};
 pub use plan::Plan;
 use world::{Lane, World};
@@ -155,10 +156,17 @@ async fn take_steps(world: &mut World, plan: &Plan) -> Result<()> {
         if world.recorder.fault().is_some() {
             break;
         }
-        let is_exclusive = world.is_operator_down() || step.disturbs_the_operator();
+        let is_exclusive = world.is_operator_down() || step.is_of(Topic::Operator);
         let _turn = if is_exclusive { None } else { Some(operator.read().await) };
         world.recorder.note(&format!("\n# {step}"));
         world.notice_removal().await?;
+        if step.is_request() {
+            if world.is_true("Ready").await? && world.healthy_roles().await.is_ok() {
+                world.clients()?.expect_service(true);
+            }
+        } else if !step.is_of(Topic::Trust) {
+            world.clients()?.expect_service(false);
+        }
         let mut pick = step.pick;
         let pause = *pick.of(&[0, 5, 20]);
         (step.action.run)(world, pick).await?;

@@ -22,6 +22,8 @@ pub(super) enum Trait {
     Pool,
     /// Four members instead of three.
     Four,
+    /// One member, with replication factor 1.
+    Single,
     /// `podDisruptionBudget` is enabled.
     Budget,
     /// The members share two Nodes.
@@ -32,11 +34,12 @@ pub(super) enum Trait {
     NamedPaths,
 }
 
-const TRAITS: [(Trait, &str); 8] = [
+const TRAITS: [(Trait, &str); 9] = [
     (Trait::Group, "group"),
     (Trait::Written, "written"),
     (Trait::Pool, "pool"),
     (Trait::Four, "four"),
+    (Trait::Single, "single"),
     (Trait::Budget, "budget"),
     (Trait::Crowded, "crowded"),
     (Trait::DeleteClaims, "delete-claims"),
@@ -52,6 +55,10 @@ impl Shape {
         self.0.contains(&one)
     }
 
+    pub(super) fn members(&self) -> usize {
+        if self.has(Trait::Single) { 1 } else { 3 + usize::from(self.has(Trait::Four)) }
+    }
+
     fn random(rng: &mut StdRng) -> Self {
         let kind = [Trait::Group, Trait::Group, Trait::Written, Trait::Pool][rng.random_range(0..4)];
         let on_claims = [
@@ -60,8 +67,8 @@ impl Shape {
             (Trait::DeleteClaims, 0.4),
             (Trait::NamedPaths, 0.3),
         ];
-        let chances =
-            [(Trait::Four, 0.3)].into_iter().chain(on_claims.into_iter().filter(|_| kind != Trait::Pool));
+        let size = if rng.random_bool(0.5) { Trait::Four } else { Trait::Single };
+        let chances = [(size, 0.6)].into_iter().chain(on_claims.into_iter().filter(|_| kind != Trait::Pool));
         Self(
             chances
                 .filter(|(_, chance)| rng.random_bool(*chance))
@@ -100,8 +107,14 @@ pub(super) struct PlannedAction {
 }
 
 impl PlannedAction {
-    pub(super) fn disturbs_the_operator(&self) -> bool {
-        Topic::Operator.actions().iter().any(|one| one.name == self.action.name)
+    pub(super) fn is_of(&self, topic: Topic) -> bool {
+        topic.actions().iter().any(|one| one.name == self.action.name)
+    }
+
+    /// Whether it only asks for something. Any other action breaks or deletes something itself.
+    pub(super) fn is_request(&self) -> bool {
+        [Topic::Operations, Topic::Edits, Topic::Access, Topic::Operator].into_iter().any(|it| self.is_of(it))
+            || ["size-typo", "grow-volumes", "class-typo", "suspend", "reconcile"].contains(&self.action.name)
     }
 }
 
@@ -141,7 +154,14 @@ impl Plan {
                 topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
             Some(PlannedAction { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })
         });
-        Self { seed: Some(seed), steps: steps.collect(), shape }
+        let mut steps: Vec<_> = steps.collect();
+        // It comes first, so that the other actions meet Pods with the operator's previous image.
+        if let Some(action) =
+            actions::all().find(|it| it.name == "upgrade-operator").filter(|_| rng.random_bool(0.2))
+        {
+            steps.insert(0, PlannedAction { action, pick: Pick(rng.random_range(0..1000)) });
+        }
+        Self { seed: Some(seed), steps, shape }
     }
 
     /// Accepts the name of an action, and lists all names otherwise.

@@ -52,6 +52,8 @@ enum Remedy {
     Rebuild,
     /// `kubectl holdfast replace-disk` for a replacement that is open.
     ReplaceDisk(String),
+    /// The deletion of the only member's Pod, with the downtime that the message states.
+    Restart,
 }
 
 /// The `kubectl` commands in a text that change something and need nothing filled in.
@@ -85,6 +87,7 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
     let is_due = ["Waiting", "Rebuilding", "Blocked", "Paused", "Stalled", "Incomplete"]
         .map(|it| format!("MembersRebuilt {it}"));
     all.extend(is_due.iter().any(|words| text.contains(words)).then_some(Remedy::Rebuild));
+    all.extend(mentions(&["StorageRolloutReady OnDelete"]).then_some(Remedy::Restart));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
     if mentions(&["open     replace-disk"]) {
         all.extend((!mentions(&["DiskReplaced Replacing"])).then_some(Remedy::ReplaceDisk(member)));
@@ -151,6 +154,13 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
         Remedy::Replace(member) => world.holdfast("replace", &format!("{member} --yes")).await.map(drop),
         Remedy::Withdraw(member) => world.holdfast("remove", &format!("{member} --withdraw")).await.map(drop),
         Remedy::GiveUp(member) => world.holdfast("remove", &format!("{member} --lost --yes")).await.map(drop),
+        Remedy::Restart => {
+            world.force()?;
+            world
+                .kubectl(&format!("delete pods --selector=garage.rajsingh.info/cluster={SITE}"))
+                .await
+                .map(drop)
+        }
         Remedy::Rebuild => rebuild::finish(world).await,
         Remedy::ReplaceDisk(member) => super::actions::replace_disk::finish(world, member).await,
         Remedy::CleanUpUploads => clean_up_uploads(world).await,

@@ -97,7 +97,7 @@ impl World {
             ..Site::new(assets::GARAGE)
         };
         site.token = format!("first-admin-token-of-run-{run}");
-        let count = if shape.has(Trait::Four) { 4 } else { 3 };
+        let count = shape.members();
         let members: Vec<String> = (0..count).map(|index| member_name(&shape, &lane, index)).collect();
         let (recorder, manifests) = (Arc::new(Recorder::new()), Manifests::new(&site, &shape, &members));
         let provisioner =
@@ -266,9 +266,10 @@ impl World {
 
     /// Whether the steps may destroy this member's data. They may for only one, so that the site must survive.
     pub(super) fn may_damage(&mut self, member: &str) -> bool {
-        let is_allowed = self.damaged.get_or_insert_with(|| member.to_owned()) == member;
+        let is_allowed =
+            !self.shape.has(Trait::Single) && self.damaged.get_or_insert_with(|| member.to_owned()) == member;
         if !is_allowed {
-            self.recorder.note("# skipped: another member is damaged already");
+            self.recorder.note("# skipped: the site cannot lose the data of this member");
         }
         is_allowed
     }

@@ -49,7 +49,7 @@ async fn factor_typo(world: &mut World, mut pick: Pick) -> Result<()> {
     world.edit(Intent::Mistake, pick.of(&typos).clone()).await.map(drop)
 }
 
-/// No site may go below three members, so none of these asks for a removal.
+/// No site may go below its factor, so none of these asks for a removal.
 async fn replicas_typo(world: &mut World, mut pick: Pick) -> Result<()> {
     let replicas = pick.below(if world.members.len() == 3 { 3 } else { 2 });
     world.edit(Intent::Mistake, json!({"storage": {"replicas": replicas}})).await.map(drop)

@@ -94,5 +94,5 @@ fn four(shape: &Shape) -> bool {
 }
 
 fn three(shape: &Shape) -> bool {
-    !four(shape)
+    shape.members() == 3
 }

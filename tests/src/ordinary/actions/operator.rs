@@ -3,6 +3,7 @@
 use super::super::plan::Pick;
 use super::super::world::World;
 use super::{Action, any};
+use crate::bed::NEXT_TAG;
 use crate::error::Result;
 use crate::operator::NAMESPACE;
 
@@ -30,9 +31,12 @@ async fn uninstall(world: &mut World, _: Pick) -> Result<()> {
         .map(drop)
 }
 
-/// Also brings back an operator that is down.
-async fn upgrade(world: &mut World, mut pick: Pick) -> Result<()> {
-    world.install_operator(&[&format!("podAnnotations.revision=r{}", pick.below(100))]).await
+/// Changes the operator's image, which every new Pod of a member runs too. Also brings back an operator that is down.
+async fn upgrade(world: &mut World, _: Pick) -> Result<()> {
+    world.begin_outage().await;
+    let images = world.get(&format!("deployments -n {NAMESPACE} -o jsonpath={{..image}}")).await?;
+    let next = format!("image.tag={NEXT_TAG}");
+    world.install_operator((!images.ends_with(NEXT_TAG)).then_some(next.as_str()).as_slice()).await
 }
 
 async fn restart(world: &mut World, _: Pick) -> Result<()> {

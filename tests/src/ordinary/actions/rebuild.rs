@@ -11,7 +11,7 @@ const REBUILD: &str = "garage.rajsingh.info/rebuild";
 
 /// A provisioner that names a directory after its claim cannot give a member a new volume beside its old one.
 pub(super) fn fits(shape: &Shape) -> bool {
-    !shape.has(Trait::NamedPaths)
+    !shape.has(Trait::NamedPaths) && !shape.has(Trait::Single)
 }
 
 /// Commits a new token with this edit of the spec.

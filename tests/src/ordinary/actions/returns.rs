@@ -123,7 +123,7 @@ async fn old_disk(world: &mut World, mut pick: Pick) -> Result<()> {
 /// A backup tool restores the running site into another namespace, with its StatefulSets or without.
 async fn restore_copy(world: &mut World, mut pick: Pick) -> Result<()> {
     let Some(all) = Disks::of_all(world).await? else { return Ok(()) };
-    for disks in &all {
+    for disks in all.iter().filter(|_| all.len() > 1) {
         world
             .retry(3 * MINUTE, || async { world.bed.disks.check_saved_peers(&disks.node, &disks.paths[0]) })
             .await?;
