@@ -42,7 +42,7 @@ pub(crate) fn gateway_key(pod: &str) -> String {
 pub(super) fn changed_template<'a>(view: &'a KubernetesView, pod: &Pod) -> Option<&'a PodSpec> {
     let (template, label, revision) = if pods::is_pool_pod(pod) {
         let (set, template) = Scope::of(&pods::member_of(pod)?).workload(view)?;
-        // A DaemonSet that was created again counts its generations anew.
+        // A DaemonSet that was created again starts again at generation 1.
         let annotations =
             set.annotations.as_ref().filter(|_| set.creation_timestamp <= pod.metadata.creation_timestamp);
         (

@@ -107,7 +107,7 @@ fn a_member_gets_no_role_beside_blocks_on_data_claims_that_it_never_used() {
     });
     for (created, is_refused) in [("2026-11-30T00:00:00Z", false), ("2026-11-30T00:20:00Z", true)] {
         world.edit(Kind::PersistentVolumeClaim, &format!("data-{member}-0"), |it| {
-            it["metadata"]["creationTimestamp"] = created.into()
+            it["metadata"]["creationTimestamp"] = created.into();
         });
         let message = world.decide(&scene(&world)).published(NodeLocalIdentityReplaced).message.clone();
         assert_eq!(message.contains("already holds blocks"), is_refused, "{message}");

@@ -247,7 +247,7 @@ fn the_pod_on_a_dead_node_takes_no_clients_from_members_that_have_rebooted() {
     }
     for _ in 0..3 {
         site.reconcile(|views| {
-            views.values_mut().flatten().for_each(|it| it.health.partitions_quorum = it.health.partitions)
+            views.values_mut().flatten().for_each(|it| it.health.partitions_quorum = it.health.partitions);
         });
         assert_eq!(site.sent_to(), PODS);
     }

@@ -267,7 +267,7 @@ fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
     for index in 0..3 {
         let init = json!([{"name": "init", "image": world.kube.settings.own_image}]);
         world.kube.edit(Kind::Pod, &format!("site-a-storage-{index}-0"), |pod| {
-            pod["spec"]["initContainers"] = init
+            pod["spec"]["initContainers"] = init;
         });
     }
     world.annotate(ALLOW_START, Some(&old().to_string()));
