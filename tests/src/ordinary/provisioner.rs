@@ -91,9 +91,7 @@ impl Provisioner {
 
     async fn reconcile(&self) -> Result<()> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.bed.client.clone(), &self.namespace);
-        for claim in claims.list(&ListParams::default()).await.doing(|| "listing claims")? {
-            self.serve_claim(&claims, &json!(claim)).await?;
-        }
+        let listed = claims.list(&ListParams::default()).await.doing(|| "listing claims")?;
         let api: Api<PersistentVolume> = Api::all(self.bed.client.clone());
         let ours = ListParams::default().labels(&format!("bed/site={}", self.namespace));
         let volumes = api.list(&ours).await.doing(|| "listing volumes")?.items;
@@ -105,6 +103,10 @@ impl Provisioner {
                 self.erase(&name, &volumes)?;
                 api.delete(&name, &DeleteParams::default()).await.doing(|| format!("deleting {name}"))?;
             }
+        }
+        // A claim that replaces a deleted one can get the same directory, so the earlier request is served first.
+        for claim in listed {
+            self.serve_claim(&claims, &json!(claim)).await?;
         }
         Ok(())
     }
