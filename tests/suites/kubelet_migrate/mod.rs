@@ -141,9 +141,10 @@ async fn unchanged(admin: &Admin) -> Result<Vec<String>> {
         };
         format!("{} {} {} {version}", object["kind"], metadata["name"], metadata["uid"])
     };
-    // This operator adds these ConfigMaps, and Garage reads neither.
+    // This operator adds two ConfigMaps, which Garage does not read. It also tries a missing image again every minute, in a Pod.
     let is_added = |object: &&Value| {
-        ["garage-disk-check", "garage-records"].iter().any(|name| object["metadata"]["name"] == *name)
+        let name = object["metadata"]["name"].as_str().unwrap();
+        ["garage-disk-check", "garage-records"].contains(&name) || name.starts_with("garage-image-trial-")
     };
     Ok(all["items"].as_array().unwrap().iter().filter(|object| !is_added(object)).map(line).collect())
 }
