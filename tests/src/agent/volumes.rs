@@ -63,6 +63,11 @@ pub async fn set_up(
             Ready { path, read_only: false, host_path: true }
         } else if let Some(source) = &volume.persistent_volume_claim {
             let path = local_volume(node, pod, &source.claim_name).await.map_err(fail)?;
+            if let Some(group) =
+                fs_group(pod).filter(|group| node.can_be(*group) && source.read_only != Some(true))
+            {
+                share_with(&path, group).map_err(|error| fail(format!("applying fsGroup: {error}")))?;
+            }
             Ready { path, read_only: source.read_only == Some(true), host_path: false }
         } else if let Some(source) = &volume.empty_dir {
             let memory = source.medium.as_deref() == Some("Memory");
@@ -116,6 +121,12 @@ pub fn tear_down(folder: &Path) {
 
 fn volumes(pod: &Pod) -> impl Iterator<Item = &Volume> {
     pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten())
+}
+
+/// Lets a group write to the top directory of a volume. Unlike a kubelet, this leaves existing files as they are.
+fn share_with(path: &Path, group: i64) -> std::io::Result<()> {
+    std::os::unix::fs::chown(path, None, u32::try_from(group).ok())?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o2775))
 }
 
 fn fs_group(pod: &Pod) -> Option<i64> {
