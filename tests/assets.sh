@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds, once, the pinned programs that the tests run: the control plane, Garage, and the tools that check the alerts, the
-# documentation and the dependencies.
+# Builds, once, the pinned programs that the tests run: the control plane, Garage, Flux's libraries, and the tools that check the alerts,
+# the documentation and the dependencies.
 #
 #   tests/assets.sh              everything that `make ci` needs
 #   tests/assets.sh lint         only cargo-deny
@@ -82,6 +82,9 @@ declare -A cost=()
 todo=()
 # there NAME: whether an asset exists. An older Prometheus asset contains only promtool.
 there() { [ -e "$root/$1/.whole" ] && { [[ $1 != prometheus-* ]] || [ -x "$root/$1/prometheus" ]; }; }
+# Its source is in this repository, and can change while the version stays.
+flux_source() { cat "$here"/flux/{main.go,go.sum} | cksum; }
+has_current_flux() { there "flux-$flux_version" && flux_source | cmp -s - "$root/flux-$flux_version/source"; }
 plan() { there "$1" || { todo+=("$1"); cost[$1]=$2; }; }
 plan_controlplane() { # plan_controlplane VERSION COMMAND...: what is there already costs nothing
   local version=$1 sum=0 name; shift
@@ -108,6 +111,7 @@ case $what in
   oldest) plan_controlplane "$oldest_version" "${oldest_commands[@]}" ;;
   '' | soak)
     there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }
+    has_current_flux || { rm -rf "${root:?}/flux-$flux_version"; plan "flux-$flux_version" 120; needs_go=1; }
     for v in $garage_versions; do if [ "$what" = soak ]; then plan_garage "$v"; else plan_garage "$v-$cheap"; fi; done
     for crate in cargo-deny mdbook; do plan_crate "$crate"; done ;;
   *) echo "assets: unknown argument '$what'; the top of $0 lists the known ones" >&2; exit 2 ;;
@@ -137,11 +141,14 @@ run_ticking() { # run_ticking NAME COMMAND...
   if [ "$rc" != 0 ]; then echo "assets: building $name failed ($rc); the end of $log:" >&2; tail -30 "$log" >&2; exit 1; fi
 }
 
-go_build() { # go_build MODULE-DIR OUT PACKAGE BINARY [LINKER-FLAGS [TAGS [COMPILER-FLAGS]]]
+go_in() { # go_in MODULE-DIR GO-ARGUMENT...
   # Uses private caches, because a control plane leaves 12 GB in them that is not needed again. The compiler collects garbage less
   # often, which otherwise takes much of its time.
   (cd "$1" && GOGC=600 GOMEMLIMIT=2GiB GOCACHE="$go_caches/build" GOMODCACHE="$go_caches/modules" CGO_ENABLED=0 \
-    GOFLAGS='-mod=readonly -modcacherw' GOTOOLCHAIN=local go build -trimpath ${7:+-gcflags "all=$7"} ${6:+-tags "$6"} -ldflags "-s -w ${5:-}" -o "$2/$4" "$3")
+    GOFLAGS='-mod=readonly -modcacherw' GOTOOLCHAIN=local go "${@:2}")
+}
+go_build() { # go_build MODULE-DIR OUT PACKAGE BINARY [LINKER-FLAGS [TAGS [COMPILER-FLAGS]]]
+  go_in "$1" build -trimpath ${7:+-gcflags "all=$7"} ${6:+-tags "$6"} -ldflags "-s -w ${5:-}" -o "$2/$4" "$3"
 }
 
 controlplane() { # controlplane VERSION MODULE-DIR BINARY...
@@ -182,6 +189,15 @@ cert_manager() {
   say "building $asset"
   run_ticking "$asset" go_build "$here/cert-manager" "$out" . cert-manager "" "" "-N -l -dwarf=false"
   cp -r --no-preserve=mode "$go_caches/modules/github.com/cert-manager/cert-manager@v$cert_manager_version/deploy/crds" "$out/crds"
+  whole "$asset" "$out"
+}
+
+flux() {
+  local asset=flux-$flux_version out; out=$(begin "$asset")
+  say "building $asset"
+  run_ticking "$asset" go_build "$here/flux" "$out" . flux "" "" "-N -l -dwarf=false"
+  run_ticking "$asset" go_in "$here/flux" vet -trimpath -gcflags "all=-N -l -dwarf=false" .
+  flux_source >"$out/source"
   whole "$asset" "$out"
 }
 
@@ -271,6 +287,7 @@ for asset in "${todo[@]}"; do
     "controlplane-$oldest_version") controlplane "$oldest_version" "$here/controlplane/oldest" "${oldest_commands[@]}" ;;
     prometheus-*) prometheus ;;
     cert-manager-*) cert_manager ;;
+    flux-*) flux ;;
     # No Go from here on.
     garage-*) rm -rf "$go_caches"; garage "${asset#garage-}" ;;
     *) crate "${asset%-*}" ;;

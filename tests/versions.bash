@@ -8,6 +8,7 @@ newest_garage=2.5.0
 oldest_garage=2.0.0
 argon2_version=0.5.3 # in the lock files of both
 prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
+flux_version=0.78.0 # of fluxcd/pkg/ssa in the module in tests/flux
 # Compiled for `make soak`.
 oldest_version=1.34.4
 cert_manager_version=1.21.3 # of the module in tests/cert-manager

@@ -14,6 +14,8 @@ pub const GARAGE: &str = "2.5.0";
 pub const PROMETHEUS: &str = "3.13.5";
 /// The cert-manager that `make soak` tests with.
 pub const CERT_MANAGER: &str = "1.21.3";
+/// The version of `fluxcd/pkg/ssa` in `tests/flux`.
+const FLUX: &str = "0.78.0";
 /// The mdBook that builds the documentation.
 pub const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the operator supports.
@@ -90,6 +92,11 @@ pub fn cert_manager(file: &str) -> Result<PathBuf> {
         }
         other => other,
     })
+}
+
+/// The program of `tests/flux`.
+pub fn flux() -> Result<PathBuf> {
+    whole(&format!("flux-{FLUX}"), "flux")
 }
 
 /// `mdbook`.
