@@ -1,4 +1,4 @@
-# A key in the namespace "gallery" that reads the bucket of bucket.yaml. The grant must be applied first.
+# A key in the namespace "gallery" that reads the bucket of bucket.yaml.
 apiVersion: garage.rajsingh.info/v1beta1
 kind: GarageReferenceGrant
 metadata:

@@ -1,6 +1,6 @@
 # A site with three members on PersistentVolumeClaims, each on its own Node.
 #
-# Before you apply it, create the namespace and the Secret site-a-admin: see docs/src/start.md.
+# Before you apply it, create the namespace: see docs/src/start.md.
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster
 metadata:
@@ -10,10 +10,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  admin:
-    adminTokenSecretRef:
-      name: site-a-admin
-      key: admin-token
   storage:
     replicas: 3
     # You can raise a size later, but you cannot lower it. Another class needs new claims for every member.

@@ -1,7 +1,6 @@
 # A site with three members, one on each Node that has the label storage=fast.
 #
-# Before you apply it, mount the disks, create their marker files, and create the namespace and the
-# Secret site-a-admin: see docs/src/pools.md.
+# Before you apply it, mount the disks, create their marker files, and create the namespace: see docs/src/pools.md.
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster
 metadata:
@@ -11,10 +10,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  admin:
-    adminTokenSecretRef:
-      name: site-a-admin
-      key: admin-token
   storage:
     # The default, 3, would add three members on PersistentVolumeClaims.
     replicas: 0

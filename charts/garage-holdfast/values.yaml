@@ -71,6 +71,11 @@ webhooks:
   # The operator validates each request again before it acts.
   failurePolicy: Fail
 
+deletionProtection:
+  # Install the ValidatingAdmissionPolicies that enforce the label garage.rajsingh.info/deletion-protection. Without
+  # them, that label protects nothing.
+  enabled: true
+
 certs:
   # Who manages the webhook certificates: self-signed (the operator) or cert-manager.
   source: self-signed

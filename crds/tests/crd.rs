@@ -163,9 +163,15 @@ fn an_object_written_for_the_full_operator_is_stored_whole() {
 }
 
 #[test]
-fn status_has_no_default() {
+fn the_only_default_of_a_status_says_that_the_operator_has_not_seen_the_object() {
     every_schema(&mut |path, schema| {
-        if path.contains("\".status") {
+        if path.ends_with("\".status") {
+            let default = &schema["default"];
+            assert!(
+                default["observedGeneration"] == -1 || default["conditions"][0]["status"] == "Unknown",
+                "{path}: {default}"
+            );
+        } else if path.contains("\".status") {
             assert!(
                 schema.get("default").is_none(),
                 "{path}: the API server would write {}",
@@ -179,7 +185,7 @@ fn status_has_no_default() {
 fn specs_have_exactly_the_defaults_of_the_full_operator() {
     let mut found = Vec::new();
     walk(&schema("GarageCluster", "v1beta2"), "", &mut |path, schema| {
-        if let Some(default) = schema.get("default") {
+        if let Some(default) = schema.get("default").filter(|_| path != ".status") {
             found.push(format!("{path}={default}"));
         }
     });

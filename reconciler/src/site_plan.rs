@@ -23,7 +23,7 @@ use crate::site::problem::{Condition, Problem};
 use crate::site::recovery::Recovery;
 use crate::site::report::{condition, node_status, snapshot_status, status};
 use crate::site::resources::secrets::{self, Ready};
-use crate::site::resources::{clients, eviction, foreign_service, objects, owners};
+use crate::site::resources::{admin_token, clients, eviction, foreign_service, objects, owners};
 use crate::site::runtime::connect::{self, Apart};
 use crate::site::runtime::{disk_check, layout, lifecycle_guard, speed, workers};
 use crate::site::updates::{
@@ -303,7 +303,15 @@ fn plan_secrets(
         problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
         return None;
     }
-    match secrets::plan(site, cluster.annotations(), have, input.entropy, cluster.resource_version()) {
+    // The token and the RPC secret are created in different reconciles, so they never share their random bytes.
+    let plan = match admin_token::plan(site, &input.observation.kubernetes, input.entropy) {
+        Ok(None) => {
+            secrets::plan(site, cluster.annotations(), have, input.entropy, cluster.resource_version())
+        }
+        Ok(Some(creation)) => secrets::Plan::Making(vec![creation]),
+        Err(why) => secrets::Plan::Refused(why),
+    };
+    match plan {
         secrets::Plan::Ready(ready, actions) => {
             step.actions.extend(actions);
             Some(ready)

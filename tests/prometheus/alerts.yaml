@@ -122,7 +122,7 @@ tests:
               summary: The metadata snapshots of site-a-storage-1 in objects/site-a fail.
               description: >-
                 Read the member's log, and check the free space of its snapshot directory, which failed attempts can fill.
-                kubectl holdfast status shows the age of its last snapshot.
+                kubectl holdfast status --view long shows the age of its last snapshot.
 
   - name: a member that is held for a day
     interval: 1m

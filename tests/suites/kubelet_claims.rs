@@ -121,17 +121,18 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     for node in &site.claim_nodes {
         bed.apply(&claims::manifest(node, FIRST)?).await?;
     }
-    let admin = Admin { bed: bed.clone(), site: site.clone() };
-    admin
-        .kubectl(&format!("create secret generic site-a-admin --from-literal=admin-token={}", site.token))
-        .await?;
+    let mut admin = Admin { bed: bed.clone(), site };
     let example = tools::workspace().join("examples/claims.yaml");
     let apply = ["apply", "-f", example.to_str().unwrap()];
     let (_, warnings) =
         eventually("the site is admitted", async || Ok(bed.kubectl_with_warnings(&apply, None).await?))
             .await?;
     assert_eq!(warnings, "");
+    admin.use_generated_token().await?;
+    let site = admin.site.clone();
     site.wait_up_within(&bed, WITHIN).await?;
+    // Every replacement below is one of protected claims.
+    admin.protect().await?;
 
     let endpoint = admin.kubectl("get garagecluster site-a -o jsonpath={.status.endpoints.s3}").await?;
     assert!(endpoint.ends_with("site-a.objects.svc.k8s.example:3900"), "{endpoint}");

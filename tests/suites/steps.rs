@@ -106,6 +106,37 @@ impl Admin {
         Ok(self.bed.kubectl(&args).await?.trim().to_owned())
     }
 
+    /// Calls Garage with the admin token that the operator has generated.
+    pub async fn use_generated_token(&mut self) -> Result<()> {
+        let read = format!(
+            r#"kubectl -n {} get secret {}-generated-admin-token -o go-template='{{{{index .data "admin-token" | base64decode}}}}'"#,
+            self.site.namespace, self.site.name
+        );
+        self.site.token =
+            eventually("a generated admin token", async || Ok(self.bed.shell(&read).await?)).await?;
+        Ok(())
+    }
+
+    /// Protects the site from deletion, and waits until the API server refuses to delete any of its claims, or its namespace.
+    pub async fn protect(&self) -> Result<()> {
+        self.kubectl(&format!(
+            "label --overwrite garagecluster {} garage.rajsingh.info/deletion-protection=true",
+            self.site.name
+        ))
+        .await?;
+        let claims = self.kubectl("get pvc -l garage.rajsingh.info/tier=storage -o name").await?;
+        for object in claims.lines().chain([format!("namespace/{}", self.site.namespace).as_str()]) {
+            eventually("the protection", async || {
+                match self.kubectl(&format!("delete --dry-run=server {object}")).await {
+                    Err(refusal) if refusal.to_string().contains("protected from deletion") => Ok(()),
+                    other => Err(format!("{other:?}").into()),
+                }
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
     /// Merges fields into the spec of the GarageCluster.
     pub async fn edit(&self, spec: Value) -> Result<String> {
         self.kubectl(&format!(

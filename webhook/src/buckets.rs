@@ -75,29 +75,34 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     let Some(object) = Object::parse(kind, &request["object"]) else { return Verdict::Unreadable };
     // A stored object that cannot be parsed may be replaced by a valid one.
     let old = Object::parse(kind, &request["oldObject"]);
-    let mut problems = object.problems(old.as_ref(), None);
-    if let Some(needs) = object.needs().filter(|_| problems.is_empty()) {
+    let mut admission = object.admission(old.as_ref(), None);
+    if let Some(needs) = object.needs().filter(|_| admission.refused.is_empty()) {
         let mut catalog = lookups.recent_catalog(&needs).await;
         if !matches!(&catalog, Fact::Known(recent) if object.problems(old.as_ref(), Some(recent)).is_empty())
         {
             catalog = lookups.catalog(&needs).await;
         }
         match catalog {
-            Fact::Known(catalog) => problems = object.problems(old.as_ref(), Some(&catalog)),
+            Fact::Known(catalog) => admission = object.admission(old.as_ref(), Some(&catalog)),
             Fact::Unknown(why) => {
                 return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
             }
         }
     }
-    match problems.first() {
+    match admission.refused.first() {
         None => {
             let unsupported = object.warnings().into_iter().map(|(_, warning)| warning.to_owned());
-            Verdict::Allowed(
-                unsupported.chain(object.ignored(old.as_ref()).into_iter().map(|one| one.message)).collect(),
-            )
+            let postponed = admission
+                .postponed
+                .iter()
+                .take(LISTED)
+                .map(|it| format!("{it}. Until then, this object is not ready"));
+            let ignored = object.ignored(old.as_ref()).into_iter().map(|one| one.message);
+            Verdict::Allowed(postponed.chain(unsupported).chain(ignored).collect())
         }
         Some(first) => {
-            let listed: Vec<String> = problems.iter().take(LISTED).map(ToString::to_string).collect();
+            let listed: Vec<String> =
+                admission.refused.iter().take(LISTED).map(ToString::to_string).collect();
             Verdict::Refused(first.rule.id(), listed.join(". "))
         }
     }

@@ -285,7 +285,7 @@ spec:
               The metadata snapshots of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} fail.
             description: >-
               Read the member's log, and check the free space of its snapshot directory, which failed attempts can fill.
-              kubectl holdfast status shows the age of its last snapshot.
+              kubectl holdfast status --view long shows the age of its last snapshot.
         - alert: GarageNodeWithoutRoom
           expr: >-
             garage_holdfast_storage_nodes{state="without_room"} > 0

@@ -5,8 +5,8 @@ use std::time::Duration;
 use kube::ResourceExt as _;
 
 use super::names::{
-    ACCEPT_DRIFT, ADOPT, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, NEW_KEY, RECREATE_MISSING, REPLACEMENT_NONCE,
-    RESOLVED_IMPORT,
+    ACCEPT_DRIFT, ADOPT, CLEANUP_DONE, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, NEW_KEY, RECREATE_MISSING,
+    REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION,
 };
 use super::{BucketTarget, GarageBucket, GarageKey, Object, SecretTemplate, set};
 use crate::ids::Quoted;
@@ -14,8 +14,8 @@ use crate::names::PREFIX;
 use crate::reports::conditions::{AccessReason, ConditionType};
 use crate::text::units::DurationText;
 
-const OF_A_BUCKET: [&str; 3] = [ACCEPT_DRIFT, CLEANUP_UPLOADS, CLEANUP_OLDER_THAN];
-const OF_A_KEY: [&str; 4] = [ACCEPT_DRIFT, NEW_KEY, REPLACEMENT_NONCE, RESOLVED_IMPORT];
+const OF_A_BUCKET: [&str; 4] = [ACCEPT_DRIFT, CLEANUP_UPLOADS, CLEANUP_OLDER_THAN, CLEANUP_DONE];
+const OF_A_KEY: [&str; 5] = [ACCEPT_DRIFT, NEW_KEY, REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION];
 
 /// The part of an object that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Found {
         );
     }
 
-    fn key(&mut self, key: &GarageKey) {
+    fn key(&mut self, key: &GarageKey, old: Option<&GarageKey>) {
         self.annotations(key, &OF_A_KEY);
         let spec = &key.spec;
         if let Some(import) = &spec.import_key {
@@ -97,14 +97,19 @@ impl Found {
                 " names entries of a Secret, which has no effect with inline credentials; remove accessKeyIdKey and secretAccessKeyKey",
             );
         }
-        let current = key.status.as_ref().and_then(|status| status.revision);
-        if let Some((asked, current)) = spec.rotation.as_ref().map(|rotation| rotation.revision).zip(current)
-        {
+        let current = old.unwrap_or(key).status.as_ref().and_then(|status| status.revision);
+        if let Some((asked, current)) = revision(key).zip(current) {
             let next = current.saturating_add(1);
+            let message = format!(
+                ".revision {asked} has no effect, because the key has revision {current}; set {next} for new credentials"
+            );
+            self.field(asked < current, "rotation", &message);
+            let was_withdrawn = old.is_some_and(|old| revision(old) < Some(current))
+                || key.annotations().get(USED_REVISION) == Some(&current.to_string());
             self.field(
-                asked < current,
+                asked == current && was_withdrawn,
                 "rotation",
-                &format!(".revision {asked} has no effect, because the key has revision {current}; set {next} for new credentials"),
+                &format!("{message}, or remove the annotation {USED_REVISION} to keep these"),
             );
         }
         if let Some(template) = &spec.secret_template {
@@ -170,7 +175,6 @@ impl Found {
     fn edit(&mut self, old: &GarageKey, new: &GarageKey) {
         let Some(status) = old.status.as_ref().filter(|_| old.id().is_some()) else { return };
         let (before, spec) = (&old.spec, &new.spec);
-        let revision = |key: &GarageKey| key.spec.rotation.as_ref().map(|rotation| rotation.revision);
         let rotates = revision(new) > status.revision;
         self.field(
             before.expires_at.is_some() && spec.expires_at.is_none() && !spec.never_expires && !rotates,
@@ -207,6 +211,10 @@ impl Found {
     }
 }
 
+fn revision(key: &GarageKey) -> Option<i64> {
+    key.spec.rotation.as_ref().map(|rotation| rotation.revision)
+}
+
 impl GarageBucket {
     /// The age from which `cleanup-mpu` removes uploads; `None` without that request, or if the age is invalid.
     pub fn cleanup_age(&self) -> Option<Duration> {
@@ -222,12 +230,13 @@ impl Object {
     /// The requests that have no effect. With `old`, the object that this one replaces, that includes the edits without an effect.
     pub fn ignored(&self, old: Option<&Self>) -> Vec<Ignored> {
         let mut found = Found::default();
+        let old = if let Some(Self::Key(old)) = old { Some(&**old) } else { None };
         match self {
             Self::Bucket(bucket) => found.bucket(bucket),
-            Self::Key(key) => found.key(key),
+            Self::Key(key) => found.key(key, old),
             Self::Grant(_) => {}
         }
-        if let (Some(Self::Key(old)), Self::Key(new)) = (old, self) {
+        if let (Some(old), Self::Key(new)) = (old, self) {
             found.edit(old, new);
         }
         found.0

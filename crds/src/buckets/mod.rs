@@ -2,6 +2,7 @@
 //!
 //! `docs/src/rules/buckets.md` gives the reason for each rule.
 
+mod admission;
 mod bucket;
 mod catalog;
 mod grant;
@@ -20,6 +21,7 @@ use kube::Resource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use admission::Admission;
 pub use bucket::*;
 pub use catalog::{Catalog, Referrer, is_released, oldest_owner, parse_stored};
 pub use grant::*;

@@ -152,7 +152,7 @@ impl Catalog {
             ToKind::GarageKey => "keyPermissions",
         };
         let message = format!(
-            "names {kind:?} {to}, but no GarageReferenceGrant allows that; first create one in namespace {} with from: \
+            "names {kind:?} {to}, but no GarageReferenceGrant allows that; create one in namespace {} with from: \
              [{{kind: {:?}, namespace: {}}}] and to: [{{kind: {kind:?}, name: {}}}]",
             to.namespace,
             R::KIND,

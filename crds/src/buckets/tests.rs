@@ -359,3 +359,34 @@ fn a_request_without_an_effect_is_named() {
         );
     }
 }
+
+#[test]
+fn admission_postpones_only_what_a_grant_can_allow_and_the_reconciler_checks() {
+    let from = ["GarageKey", "GarageBucket"].map(|kind| json!({"kind": kind, "namespace": "apps"}));
+    let existing = |namespace, spec| {
+        object("GarageBucket", namespace, "data", spec, json!({"bucketId": ID, "managedGlobalAlias": "data"}))
+    };
+    let granting = |scope| {
+        catalog(vec![
+            grant(json!({"from": from, "to": [{"kind": "GarageCluster", "bucketScope": scope}]})),
+            existing("garage", json!({})),
+        ])
+    };
+    let (pinned, unpinned) = (existing("apps", json!({"bucketId": ID})), existing("apps", json!({})));
+    for (new, old, scope, rule, is_postponed) in [
+        (key("other", json!({})), None, "Cluster", "B3", true),
+        (key("apps", json!({"allBuckets": {"read": true}})), None, "Referenced", "B4", true),
+        (bucket("apps", json!({"bucketId": ID})), None, "Referenced", "B4", true),
+        (bucket("apps", json!({"bucketId": ID})), None, "Cluster", "B5", true),
+        (bucket("apps", json!({"bucketId": ID, "globalAlias": "other"})), None, "Cluster", "B5", false),
+        (pinned.clone(), Some(&unpinned), "Referenced", "B4", false),
+        (unpinned.clone(), Some(&pinned), "Referenced", "B4", false),
+    ] {
+        let Admission { refused, postponed } = new.admission(old, Some(&granting(scope)));
+        assert_eq!(
+            (refused.iter().chain(&postponed).next().unwrap().rule.id(), refused.is_empty()),
+            (rule, is_postponed),
+            "{new:?}"
+        );
+    }
+}

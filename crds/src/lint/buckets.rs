@@ -48,9 +48,9 @@ pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &Grants) {
             None
         }
     });
-    let mut refused = object.problems(old.as_ref(), catalog.as_ref());
+    let refused = object.admission(old.as_ref(), catalog.as_ref()).refused;
     if let Some(catalog) = catalog {
-        for problem in grants.apply_to(catalog, &object, &mut refused) {
+        for problem in grants.apply_to(catalog, &object, &refused) {
             report_problem(subject, &value, Level::Blocker, problem);
         }
     }

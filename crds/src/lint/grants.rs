@@ -157,28 +157,18 @@ impl Grants {
         }
     }
 
-    /// With a cluster, compares its catalog with the one after the input is applied. It extends the advice of each refusal that
-    /// the input resolves. It returns the references that admission accepts, but that no grant will allow.
-    pub(super) fn apply_to(&self, live: Catalog, object: &Object, refused: &mut [Problem]) -> Vec<Problem> {
-        let is_about_grants = |problem: &Problem| matches!(problem.rule, Rule::B3 | Rule::B4);
-        let forbidden_now = object.forbidden(&live);
-        let mut after = live.clone();
-        after.grants.extend(self.certain.grants.clone());
-        let remaining = object.forbidden(&after);
-
-        let mut after = live;
-        after.grants.extend(self.possible.grants.clone());
-        after.namespaces.entry(object.needs().unwrap_or_default().namespace).or_default();
-        let mut lost = object.forbidden(&after);
-        lost.retain(|problem| {
-            is_about_grants(problem) && !refused.iter().any(|it| it.field == problem.field)
-        });
-
-        for problem in refused {
-            if is_about_grants(problem) && forbidden_now.contains(problem) && !remaining.contains(problem) {
-                problem.message.push_str(". The input has such a grant; apply it before this object");
+    /// With a cluster, the references that admission accepts, but that nothing will allow once the input is applied.
+    pub(super) fn apply_to(&self, mut live: Catalog, object: &Object, refused: &[Problem]) -> Vec<Problem> {
+        let needs = object.needs().unwrap_or_default();
+        live.grants.extend(self.possible.grants.clone());
+        if needs.buckets {
+            for (name, bucket) in &self.possible.buckets {
+                live.buckets.entry(name.clone()).or_insert_with(|| bucket.clone());
             }
         }
+        live.namespaces.entry(needs.namespace).or_default();
+        let mut lost = object.admission(None, Some(&live)).postponed;
+        lost.retain(|problem| !refused.iter().any(|it| it.field == problem.field));
         lost
     }
 }

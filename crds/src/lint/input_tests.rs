@@ -56,6 +56,16 @@ fn node(name: &str, claim: &str, more: &str) -> String {
     )
 }
 
+fn annotated(object: &str, annotation: &str) -> String {
+    object.replace("metadata: {", &format!("metadata: {{annotations: {{{annotation}}}, "))
+}
+
+fn flux(spec: &str) -> String {
+    format!(
+        "{{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {{name: site}}, spec: {{{spec}}}}}"
+    )
+}
+
 fn files(files: &[(&str, &str)], origin: Origin, live: &dyn Live) -> Outcome {
     let source = |(name, text): &(&str, &str)| Source {
         name: (*name).to_owned(),
@@ -88,7 +98,15 @@ fn expect(outcome: &Outcome, expected: &[&str], words: &str) {
 #[case(site("gateway: {replicas: 2}"), &[], "0 errors, 0 warnings")]
 #[case(site("gateway: {rpcPublicAddr: 'a:3901'}"), &["blocker V40"], "0 errors, 1 blocker, 0 warnings")]
 #[case(site("logging: {journald: true}"), &["warning V40"], "journald")]
-#[case(site("").replace(ADMIN, "zone: a"), &["blocker V40"], "kustomize build")]
+#[case::generated_token(site("").replace(ADMIN, "zone: a"), &[], "")]
+#[case::misspelled_kind(object("GarageBuckett", "data", SITE), &["error unknown kind"], "did you mean GarageBucket?")]
+#[case::invented_kind(object("GarageUser", "data", SITE), &["error unknown kind"], "GarageReferenceGrant")]
+#[case::cycle(annotated(&node("objects/a", "a", ""), "garage.rajsingh.info/cycle: 'true'"), &["warning unsupported", "? V27"], "replace-disk")]
+#[case::forced_by_flux(annotated(&site(""), "kustomize.toolkit.fluxcd.io/force: Enabled"), &["warning force"], "deletes")]
+#[case::not_forced(annotated(&site(""), "kustomize.toolkit.fluxcd.io/force: disabled"), &[], "")]
+#[case::forced_by_argo(annotated(&key("objects/a", ""), "argocd.argoproj.io/sync-options: 'Replace=true, Force=true'"), &["warning force"], "deletes")]
+#[case::forced_kustomization(flux("force: true"), &["warning force"], "spec.force")]
+#[case::plain_kustomization(flux("force: false"), &[], "")]
 #[case(site("").replace(ADMIN, "admin: '${ADMIN}'"), &["? placeholder"], "")]
 #[case(key("objects/", "secretTemplate: {name: s3}"), &["blocker name"], "metadata.name is missing")]
 #[case(object("GarageReplication", "offsite", ""), &["blocker unsupported"], "backup")]
@@ -282,8 +300,8 @@ fn with_a_cluster_the_grants_of_the_input_replace_the_stored_ones() {
     // Admission accepts a problem that the stored object has too.
     expect(&against(&narrow, true, ""), &["blocker B4"], "bucketScope");
     expect(&against(&narrow, true, &wide), &[], "");
-    expect(&against("", false, &wide), &["error B3"], "apply it before this object");
-    expect(&against("", false, ""), &["error B3"], "name: site}]\n");
+    expect(&against("", false, &wide), &[], "");
+    expect(&against("", false, ""), &["blocker B3"], "name: site}]\n");
 }
 
 #[test]

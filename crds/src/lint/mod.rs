@@ -8,6 +8,7 @@ mod buckets;
 mod cel;
 mod cluster;
 mod duplicates;
+mod force;
 mod grants;
 #[cfg(test)]
 mod input_tests;

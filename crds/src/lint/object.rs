@@ -1,13 +1,13 @@
 //! Checks the kind, the version and the metadata of an object, and passes it to the checks of its kind.
 
 use super::kustomize;
-use super::report::Level;
-use super::{Severity, Subject, buckets, cluster, node, nulls, schema, source, support};
+use super::report::{Level, PLACEHOLDER};
+use super::{Severity, Subject, buckets, cluster, force, node, nulls, schema, source, support};
 use crate::buckets::Object;
 use crate::ids::Quoted;
 use crate::names::{GROUP, ONE_SHOT, PREFIX, annotation, meant_kind};
 use crate::operations::requests::RequestKind;
-use crate::text::manifest::{Node, Position};
+use crate::text::manifest::{Node, Position, has_placeholder};
 use crate::validate::{Refusal, Rule};
 
 const COSI_GROUP: &str = "objectstorage.k8s.io";
@@ -28,7 +28,11 @@ fn group_of(api_version: &str) -> &str {
 pub(super) fn is_relevant(object: &Node) -> bool {
     let text = |key| object.get(&[key]).and_then(Node::as_str).unwrap_or_default();
     let (group, kind) = (group_of(text("apiVersion")), text("kind"));
-    kind == "Namespace" || is_our_kind(kind) || group == COSI_GROUP || is_near_our_group(group)
+    kind == "Namespace"
+        || is_our_kind(kind)
+        || group == COSI_GROUP
+        || is_near_our_group(group)
+        || group == force::FLUX_GROUP
 }
 
 pub(super) fn check(subject: &mut Subject<'_>) {
@@ -80,6 +84,7 @@ pub(super) fn check(subject: &mut Subject<'_>) {
     nulls::metadata(subject);
     schema::check_object(subject, kind, version);
     support::warn(subject);
+    force::check_annotations(subject);
     if kind == "GarageCluster" {
         let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
         misspelled(subject, annotation::cluster::ALL, &requests);
@@ -89,6 +94,7 @@ pub(super) fn check(subject: &mut Subject<'_>) {
         buckets::check_object(subject, kind);
     } else {
         misspelled(subject, annotation::node::ALL, annotation::node::ALL);
+        cycle(subject);
         node::check_object(subject);
     }
 }
@@ -110,7 +116,16 @@ fn other_kind(subject: &mut Subject<'_>, at: Position) {
         );
     } else if let Some(meant) = meant_kind(kind).or_else(|| Object::KINDS.into_iter().find(is_near)) {
         let message = format!("{} is unknown; did you mean {meant}?", Quoted(kind));
-        subject.add(at, Level::Blocker, "unknown kind", message);
+        subject.error(at, "unknown kind", message);
+    } else if has_placeholder(kind) {
+        subject.unchecked(at, PLACEHOLDER, "kind is not filled in yet");
+    } else if kind != "GarageReplication" {
+        let message = format!(
+            "{} is unknown; the kinds are GarageCluster, GarageNode, {}",
+            Quoted(kind),
+            Object::KINDS.join(", ")
+        );
+        subject.error(at, "unknown kind", message);
     } else {
         let message = format!(
             "the operator does not run the kind {}, so its work, such as a backup, stops without notice; use another tool \
@@ -121,11 +136,13 @@ fn other_kind(subject: &mut Subject<'_>, at: Position) {
     }
 }
 
-/// An object of COSI, or one of ours whose API group is missing or misspelled. Nothing serves such a group.
+/// An object of Flux or COSI, or one of ours whose API group is missing or misspelled. Nothing serves such a group.
 fn other_group(subject: &mut Subject<'_>, at: Position, group: &str) {
     let kind = subject.text(&["kind"]);
     let drivers = [subject.text(&["driverName"]), subject.text(&["spec", "driverName"])];
-    if group == COSI_GROUP && drivers.contains(&GROUP) {
+    if group == force::FLUX_GROUP {
+        force::check_kustomization(subject);
+    } else if group == COSI_GROUP && drivers.contains(&GROUP) {
         let message = "COSI is not supported; use GarageBucket and GarageKey";
         subject.add(subject.object.at, Level::Blocker, "unsupported", message);
     } else if group.is_empty() && is_our_kind(kind) {
@@ -133,7 +150,7 @@ fn other_group(subject: &mut Subject<'_>, at: Position, group: &str) {
         subject.missing(at, Level::Blocker, "unknown group", message);
     } else if is_near_our_group(group) && (is_our_kind(kind) || meant_kind(kind).is_some()) {
         let message = format!("{} is unknown; did you mean {GROUP}?", Quoted(group));
-        subject.add(at, Level::Blocker, "unknown group", message);
+        subject.error(at, "unknown group", message);
     }
 }
 
@@ -154,6 +171,16 @@ fn foreign_requests(subject: &mut Subject<'_>) {
             );
             subject.add(name.at, Severity::Warning, "unsupported", message);
         }
+    }
+}
+
+/// The annotation that asks garage-operator to replace a node.
+fn cycle(subject: &mut Subject<'_>) {
+    let key = format!("{PREFIX}cycle");
+    if !matches!(subject.text(&["metadata", "annotations", &key]), "" | "false") {
+        let message =
+            format!("{key} has no effect; use `kubectl holdfast replace-disk`, and remove the annotation");
+        subject.add(subject.annotation_at(&key), Severity::Warning, "unsupported", message);
     }
 }
 

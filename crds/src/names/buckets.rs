@@ -17,6 +17,10 @@ pub const NEW_KEY: &str = "garage.rajsingh.info/new-key";
 pub const CLEANUP_UPLOADS: &str = "garage.rajsingh.info/cleanup-mpu";
 /// Annotation: the minimum age of those uploads.
 pub const CLEANUP_OLDER_THAN: &str = "garage.rajsingh.info/cleanup-mpu-older-than";
+/// Annotation: the last cleanup that a manifest has requested, and that is done.
+pub const CLEANUP_DONE: &str = "garage.rajsingh.info/cleanup-mpu-done";
+/// Annotation: the revision of a key, if its spec has since stopped asking for it.
+pub const USED_REVISION: &str = "garage.rajsingh.info/used-revision";
 /// Annotation: changes a derived key after Garage has deleted the previous one.
 pub const REPLACEMENT_NONCE: &str = "garage.rajsingh.info/key-replacement-nonce";
 /// Annotation: the access key ID that was imported.

@@ -116,6 +116,11 @@ impl ClusterId {
         format!("{}-rpc-secret", self.name)
     }
 
+    /// The Secret with the admin token of a site whose spec names none.
+    pub fn generated_admin_token(&self) -> String {
+        format!("{}-generated-admin-token", self.name)
+    }
+
     /// The copy of an RPC secret that a reference names.
     pub fn rpc_secret_snapshot(&self) -> String {
         format!("{}-rpc-secret-snapshot", self.name)

@@ -260,6 +260,10 @@ pub mod label {
         CAUGHT_UP = "caught-up";
         /// `"true"` on a PersistentVolume that was kept when its claim was replaced.
         KEPT_VOLUME = "kept-volume";
+        /// On a GarageCluster, GarageBucket or GarageKey, with any value but `"false"`: the chart's policy refuses its deletion.
+        DELETION_PROTECTION = "deletion-protection";
+        /// On a claim: the name of the GarageCluster whose protection from deletion covers it.
+        PROTECTED_BY = "protected-by";
         /// Reserved on Pods.
         SCALE_TARGET = "scale-target";
     }

@@ -23,6 +23,9 @@ use crate::resources::schema;
 use crate::storage::claims::GroupMember;
 use crate::text::units::Quantity;
 
+/// N164: the `observedGeneration` that the API server gives to a GarageCluster or GarageNode without a status.
+pub(crate) const UNSEEN: i64 = -1;
+
 /// The observed state of a GarageCluster. It is the same in both versions.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

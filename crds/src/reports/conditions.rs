@@ -316,6 +316,22 @@ reasons! {
 }
 
 reasons! {
+    /// The reason of [`ConditionType::Ready`] on a new bucket, key or grant.
+    #[non_exhaustive]
+    PendingReason {
+        /// Unknown: The operator has not reconciled the object yet.
+        Pending,
+    }
+}
+
+impl PendingReason {
+    /// The condition with which such an object begins.
+    pub fn condition() -> Condition<Self> {
+        Condition::unknown(Self::Pending, "The operator has not reconciled this object yet".to_owned())
+    }
+}
+
+reasons! {
     /// Reasons of [`ConditionType::Recoverable`].
     RecoveryReason {
         /// True: Garage's ledger says that the bucket or key belongs to this namespace and name.

@@ -14,6 +14,8 @@ use serde_json::{Map, Value, json};
 
 use crate::buckets;
 use crate::names::GROUP;
+use crate::reports::cluster_status::UNSEEN;
+use crate::reports::conditions::{ConditionType, PendingReason};
 use crate::resources::schema::without_descriptions;
 use crate::resources::{node, v1beta1, v1beta2};
 use crate::text::manifest;
@@ -394,6 +396,9 @@ fn schema(
     {
         properties.extend(extras);
     }
+    if let Some(status) = schema.pointer_mut("/properties/status") {
+        status["default"] = unseen(derived["spec"]["names"]["kind"].as_str().unwrap_or_default());
+    }
     // As the full operator's definitions have it: two of the three properties that every object has.
     if let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) {
         let mut all = Map::new();
@@ -404,6 +409,22 @@ fn schema(
         *properties = all;
     }
     Ok(schema)
+}
+
+/// N164: the status of an object that no operator has seen. Flux and Helm would take one without a status for ready.
+fn unseen(kind: &str) -> Value {
+    if !buckets::Object::KINDS.contains(&kind) {
+        return json!({ "observedGeneration": UNSEEN });
+    }
+    // These record only a generation that was applied. With -1, Helm would show that number in place of the cause of a failure.
+    let pending = PendingReason::condition();
+    json!({ "conditions": [{
+        "type": ConditionType::Ready.as_str(),
+        "status": pending.status.as_str(),
+        "reason": pending.reason.as_str(),
+        "message": pending.message,
+        "lastTransitionTime": "1970-01-01T00:00:00Z",
+    }] })
 }
 
 /// What the derived schema says otherwise than this API:

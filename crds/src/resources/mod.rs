@@ -3,6 +3,7 @@
 pub mod convert;
 pub mod crd;
 pub mod extras;
+pub mod managers;
 pub mod merge;
 pub mod node;
 pub mod parse;

@@ -98,7 +98,17 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         buckets::CLEANUP_UPLOADS,
         "any value",
-        "GarageBucket. Removes incomplete multipart uploads once, when every member is up and has caught up. The operator then removes the annotation.",
+        "GarageBucket. Removes incomplete multipart uploads once, when every member is up and has caught up. The operator then removes the annotation. If Flux, Argo CD or Helm applies it, it stays, and each new value requests one cleanup.",
+    ),
+    (
+        buckets::CLEANUP_DONE,
+        "`VALUE/AGE`",
+        "GarageBucket. Set by the operator: the request from a manifest that it has carried out. Do not add it to Git.",
+    ),
+    (
+        buckets::USED_REVISION,
+        "a revision",
+        "GarageKey. Set by the operator when `spec.rotation.revision` is removed or lowered, so that it can report a later request for the same revision.",
     ),
     (
         buckets::CLEANUP_OLDER_THAN,

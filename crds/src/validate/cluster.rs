@@ -13,7 +13,7 @@ use crate::names::HAND_FIELD_MANAGER;
 use crate::operations::operation::{Kind, Start};
 use crate::operations::remedies::Remedy;
 use crate::operations::requests::{
-    Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
+    Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec, RequestToken,
 };
 use crate::reports::status::SpentRequests;
 use crate::resources::convert::Version;
@@ -354,7 +354,7 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
 /// The warning for a newly requested proof, if any.
 fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: Edit<'_>) -> Option<Warning> {
     let token = verify.set().filter(|token| !token.is_empty())?;
-    if old.is_some_and(|old| old.proven_token.as_deref() == Some(token)) {
+    if old.is_some_and(|old| !RequestToken::is_new(token, old.proven_token.as_deref())) {
         return Some(verify.about().warn(format!(
             "{}: {} was already used, so no proof starts; use another value to request one",
             verify.key,

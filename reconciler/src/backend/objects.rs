@@ -21,6 +21,8 @@ pub(crate) fn claims_to_read(view: &KubernetesView) -> BTreeSet<String> {
     if claims::opt_in::is_allowed(view) { claims::volumes::not_cached(view) } else { BTreeSet::new() }
 }
 
+pub(crate) use claims::released::{advice as released_volumes, waiting as claims_without_volumes};
+
 /// The workloads that lack a Pod: the kind, the name, and the key in [`KubernetesView::refused_pods`].
 pub(crate) fn workloads_without_pods(view: &KubernetesView) -> Vec<(&'static str, &String, String)> {
     let lacks = |set: &DaemonSet| {

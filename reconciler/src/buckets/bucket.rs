@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::buckets::names::reservation_alias;
+use holdfast_crds::buckets::names::{CLEANUP_DONE, CLEANUP_UPLOADS};
 use holdfast_crds::buckets::{
     BucketDeletionPolicy, BucketKeyStatus, GarageBucket, GarageBucketStatus, GarageKey, LifecycleRule,
     LifecycleRuleStatus, LocalAliasStatus, Name, QuotaUsage, WebsiteConfig, set,
@@ -10,6 +11,7 @@ use holdfast_crds::buckets::{
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::text::units::binary_size;
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 
 use super::directory::{Directory, Link};
 use super::entries::{self, Entry};
@@ -286,7 +288,13 @@ pub(crate) fn lifecycle(bucket: &GarageBucket) -> Option<&[LifecycleRule]> {
 /// The cleanup that the annotations request.
 pub(crate) fn cleanup(bucket: &GarageBucket, id: &str) -> Option<Call> {
     let older_than_secs = bucket.cleanup_age()?.as_secs();
-    Some(Call::CleanUploads { bucket: id.to_owned(), older_than_secs })
+    let is_done = bucket.annotations().get(CLEANUP_DONE) == cleanup_token(bucket).as_ref();
+    (!is_done).then(|| Call::CleanUploads { bucket: id.to_owned(), older_than_secs })
+}
+
+/// B32: identifies a request for a cleanup.
+pub(crate) fn cleanup_token(bucket: &GarageBucket) -> Option<String> {
+    Some(format!("{}/{}s", bucket.annotations().get(CLEANUP_UPLOADS)?, bucket.cleanup_age()?.as_secs()))
 }
 
 /// Whether deleting the object may delete its bucket (B11).
@@ -303,9 +311,9 @@ pub(crate) fn may_delete(bucket: &GarageBucket, directory: &Directory) -> bool {
 /// Whether an object names the bucket through another GarageCluster, such as a handle (B5). Bucket IDs are random, so
 /// the same ID is the same bucket.
 fn is_shared(bucket: &GarageBucket, id: &str, directory: &Directory) -> bool {
-    directory
-        .linked::<GarageBucket>(&Link::Id(id.to_owned()))
-        .any(|other| other.cluster() != bucket.cluster())
+    directory.linked::<GarageBucket>(&Link::Id(id.to_owned())).any(|other| {
+        other.cluster() != bucket.cluster() && (other.id().is_some() || directory.may_pin(other, id))
+    })
 }
 
 /// Whether any member counts an object or an unfinished upload (B11). Garage itself would delete a bucket that has only uploads.
@@ -317,7 +325,7 @@ pub(crate) fn has_content(info: &BucketInfo) -> bool {
 pub(crate) fn blocked(bucket: &GarageBucket, info: &BucketInfo, directory: &Directory) -> String {
     let mut asking = directory
         .linked::<GarageBucket>(&Link::Alias(bucket.alias().to_owned()))
-        .filter(|other| other.asks_for(bucket));
+        .filter(|other| other.asks_for(bucket) && directory.scope(*other).is_some());
     let asking = asking.next().map(|other| {
         format!(". GarageBucket {} asks for it; see the Ready condition of that object", Name::of(other))
     });

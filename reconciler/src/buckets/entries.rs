@@ -153,7 +153,7 @@ pub(super) fn first_denied(entries: &[Entry]) -> Option<Problem> {
 pub(super) fn of_bucket(bucket: &GarageBucket, directory: &Directory) -> Vec<Entry> {
     let entry = |key: Name, permissions, local_alias| {
         let (state, ids) = match directory.check_grant(bucket, ToKind::GarageKey, &key) {
-            Err(problem) => (State::Denied(problem), Some(Vec::new())),
+            Err(problem) => (State::Denied(problem), None),
             Ok(()) => match named_key(bucket, &key, directory) {
                 Ok((id, ids)) => (State::Resolved(id), Some(ids)),
                 Err(failure) => (State::Unresolved(failure), None),
@@ -173,6 +173,14 @@ pub(super) fn of_bucket(bucket: &GarageBucket, directory: &Directory) -> Vec<Ent
         let aliased = status.managed_local_aliases.iter().map(|local| &local.key_id);
         let recorded: Vec<String> = status.managed_key_grants.iter().chain(aliased).cloned().collect();
         follow(&mut entries, &status.resolutions, &recorded, &[]);
+    }
+    // An entry without its grant keeps only the keys that the bucket could name.
+    let may_name = |id: &String| {
+        let owner = directory.last_owner::<GarageKey>(&bucket.cluster(), id);
+        owner.is_some_and(|key| directory.allows(bucket, ToKind::GarageKey, &Name::of(key)))
+    };
+    for entry in entries.iter_mut().filter(|entry| matches!(entry.state, State::Denied(_))) {
+        entry.ids.get_or_insert_default().retain(may_name);
     }
     entries
 }
@@ -268,16 +276,17 @@ fn by_object(key: &GarageKey, name: &Name, directory: &Directory) -> Outcome {
     let denied = |problem| (State::Denied(problem), Some(Vec::new()));
     let unresolved = |failure| (State::Unresolved(failure), None);
     if let Err(problem) = directory.check_grant(key, ToKind::GarageBucket, name) {
-        // The grant may have followed a rename before this entry has.
+        // This entry may have followed a rename before its grant has. `may_keep` limits what it keeps.
+        let known = key.status.as_ref().map_or(&[][..], |status| &status.resolutions);
+        if !known.is_empty() && known.iter().all(|old| old.entry != bucket_entry(name)) {
+            return (State::Denied(problem), None);
+        }
+        // The grant may also have come first.
         let is_renamed = |id: &&String| {
             holders(key, id, directory)
                 .any(|holder| directory.allows(key, ToKind::GarageBucket, &Name::of(holder)))
         };
-        let stored = key
-            .status
-            .iter()
-            .flat_map(|status| &status.resolutions)
-            .filter(|old| old.entry == bucket_entry(name));
+        let stored = known.iter().filter(|old| old.entry == bucket_entry(name));
         return (
             State::Denied(problem),
             Some(stored.filter_map(|old| old.id.as_ref()).filter(is_renamed).cloned().collect()),
@@ -328,5 +337,8 @@ fn by_name(key: &GarageKey, target: &BucketTarget<'_>, id: Option<&str>, directo
             State::Unresolved(Failure::waiting(format!("Garage has no bucket {}; create it", Quoted(named))))
         }
     };
-    (state, id.map(|id| vec![id.to_owned()]))
+    // An entry that waits for its grant keeps what it stood for, or what it replaces.
+    let waits =
+        matches!(state, State::Denied(_)) && key.status.as_ref().is_some_and(|it| !it.resolutions.is_empty());
+    (state, id.filter(|_| !waits).map(|id| vec![id.to_owned()]))
 }

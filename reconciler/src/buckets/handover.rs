@@ -81,12 +81,12 @@ fn is_new(object: &impl Indexed, directory: &Directory) -> bool {
         && object.meta().deletion_timestamp.is_none()
         && !is_for_cosi(object)
         && directory.is_readable(object)
-        && directory.scope(object).is_some()
 }
 
 fn succeeds(bucket: &GarageBucket, previous: &GarageBucket, directory: &Directory) -> bool {
     bucket.asks_for(previous)
         && is_new(bucket, directory)
+        && directory.scope(bucket).is_some()
         && directory.may_take_over(bucket, &Name::of(previous))
         && [bucket, previous].into_iter().all(|one| directory.check_pinned_id(one).is_ok())
         // Without the ID in its spec, removing it from the grant would no longer end the access.
@@ -267,17 +267,25 @@ pub(crate) fn key_predecessor(
 /// The new GarageKeys that may ask for a key. [`heir`] decides with their origins.
 pub(crate) fn possible_heirs(key: &GarageKey, directory: &Directory) -> Vec<GarageKey> {
     let name = Name::of(key);
+    // B31: the grant for the cluster may be all that a moved object lacks.
+    let counts = |other: &&GarageKey| {
+        let has_moved = || {
+            renamed_from(other).as_ref() == Some(&name)
+                || other.metadata.name == key.metadata.name
+                || directory.may_take_over(*other, &name)
+        };
+        is_new(*other, directory) && (directory.scope(*other).is_some() || has_moved())
+    };
     let links = [
         Link::Secret(Name::new(&name.namespace, key.secret_name())),
-        Link::Named(name),
+        Link::Named(name.clone()),
         Link::Arriving(key.cluster()),
     ];
     let all = links
         .into_iter()
         .chain(renamed_from(key).map(Link::Named))
         .flat_map(|link| directory.linked::<GarageKey>(&link));
-    let new: BTreeMap<_, _> =
-        all.filter(|other| is_new(*other, directory)).map(|other| (Name::of(other), other)).collect();
+    let new: BTreeMap<_, _> = all.filter(counts).map(|other| (Name::of(other), other)).collect();
     new.into_values().cloned().collect()
 }
 
@@ -298,7 +306,7 @@ pub(crate) fn heir(
     let mut refused = None;
     for (other, origin) in candidates {
         let asks = asks_for(other, origin, key, true);
-        if asks && directory.may_take_over(other, &Name::of(key)) {
+        if asks && directory.scope(other).is_some() && directory.may_take_over(other, &Name::of(key)) {
             return Some(Heir::Accepted(other.clone().into()));
         }
         refused = refused.or((asks || may_ask_for(other, origin, key, directory)).then_some(other));

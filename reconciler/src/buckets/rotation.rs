@@ -4,9 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_crds::buckets::names::USED_REVISION;
 use holdfast_crds::buckets::{GarageKey, GarageKeyStatus, PreviousKey, Rotation};
 use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 
 use crate::garage::buckets::{Call, KeyInfo};
 
@@ -18,6 +20,13 @@ pub(crate) fn revision(key: &GarageKey) -> Option<i64> {
 /// Whether the spec asks for new credentials. A lower revision does not, so that a revert brings back no leaked key.
 pub(crate) fn is_requested(key: &GarageKey) -> bool {
     key.status.as_ref().is_some_and(|status| revision(key) > status.revision && !is_preparing(status))
+}
+
+/// B25: the next value of the annotation that shows that the spec has stopped asking for the key's revision at some time.
+pub(crate) fn used_revision(key: &GarageKey) -> Option<String> {
+    let current = key.status.as_ref()?.revision?;
+    Some(current.to_string())
+        .filter(|text| revision(key) < Some(current) || key.annotations().get(USED_REVISION) == Some(text))
 }
 
 /// Whether Garage would refuse a new key of this spec.

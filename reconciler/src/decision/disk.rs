@@ -47,8 +47,8 @@ pub(crate) struct DiskPlan {
     pub(crate) work: Option<Work>,
     /// The next `status.keptVolumes`, if it changes.
     pub(super) kept_volumes: Option<BTreeMap<String, KeptRecord>>,
-    /// The member has lost its old disks, and does not have the new ones yet.
-    pub(super) has_no_disks: bool,
+    /// The step of the open replacement.
+    pub(super) step: Option<Step>,
     pub(crate) memory: DiskMemory,
     pub(super) wake_after: Option<Duration>,
 }
@@ -87,8 +87,7 @@ pub(super) fn resume(site: Box<Site>, memory: &DiskMemory, found: &Found, now: T
         }
     }
     let record = site.cluster.disk_replacement().filter(|record| !record.is_over(&site.cluster));
-    let has_no_disks = record.is_some_and(|record| matches!(record.step, Step::SetAside | Step::NewDisks));
-    DiskPlan { has_no_disks, ..plan }
+    DiskPlan { step: record.map(|record| record.step), ..plan }
 }
 
 /// The condition after a failed read. An outage of the API server changes no reason, and hides no question or instruction.

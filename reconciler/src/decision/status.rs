@@ -1,9 +1,11 @@
 //! Puts the planners' answers into the one status write.
 
 use holdfast_crds::operations::gateways::State;
+use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::reports::conditions::{
     Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
-    GatewayReason, OF_THE_FULL_OPERATOR, OutOfServiceReason, ReadyReason, RebuildReason, ReplaceDiskReason,
+    GatewayReason, OF_THE_FULL_OPERATOR, OutOfServiceReason, PoolsReason, ReadyReason, RebuildReason,
+    ReplaceDiskReason,
 };
 use serde_json::Value;
 
@@ -37,6 +39,7 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, places: &Places) -> Res
         );
     }
     gateways(input, plans.gateways.as_ref(), &mut parts)?;
+    ready_without_a_plan(input, plans, &mut parts);
     parts.recover(&plans.site.recovered, &input.stored["status"]);
     if input.guards.still_pruned(input.now).is_some() {
         parts.records.clear();
@@ -50,6 +53,29 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, places: &Places) -> Res
         parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
     }
     Ok(parts)
+}
+
+/// N164: `Ready` of a site for which no member was planned, such as one with an invalid spec.
+fn ready_without_a_plan(input: &Input<'_>, plans: &Plans, parts: &mut Parts) {
+    let (cluster, view) = (input.cluster(), input.view());
+    let is_observed = view.unread.is_none() && view.garage_nodes.is_some();
+    if parts.pool.is_some() || !input.settings.manage || cluster.spec.connect_to.is_some() || !is_observed {
+        return;
+    }
+    let was_planned = cluster.status.as_ref().is_some_and(|it| it.phase.is_some());
+    let why = match &plans.site.condition {
+        // Neither says anything about members that run.
+        Some(it) if was_planned && matches!(it.reason, PoolsReason::Suspended | PoolsReason::NotObserved) => {
+            return;
+        }
+        Some(it) => it.message.clone(),
+        None => "the site has no member; set spec.storage.replicas, or add a pool or GarageNodes".to_owned(),
+    };
+    parts.set(ConditionType::Ready, Condition::no(ReadyReason::NodeLocalPoolsNotReady, why));
+    // A site that runs keeps the last generation that was applied, because its rollouts compare theirs with it.
+    if !was_planned {
+        parts.records.insert("observedGeneration", cluster.metadata.generation.map(Value::from));
+    }
 }
 
 fn records(plans: &Plans, parts: &mut Parts) -> Result<(), String> {
@@ -125,14 +151,24 @@ pub(super) fn gateways(
         let ready = if step.condition.as_ref().is_some_and(Condition::is_true) {
             Condition::yes(ReadyReason::ClusterReady, "every gateway gets clients".to_owned())
         } else {
-            Condition::no(ReadyReason::NotAllReplicasReady, "see GatewaysReady".to_owned())
+            let why = step.condition.as_ref().map_or("no gateway runs", |it| &it.message);
+            Condition::no(ReadyReason::NotAllReplicasReady, why.to_owned())
         };
         parts.set(ConditionType::Ready, ready);
-    } else if input.cluster().spec.has_remote_storage() {
+    } else if input.cluster().spec.has_remote_storage() && !is_reported_handle(input) {
         // What remains is a handle.
         parts.removed_conditions.push(ConditionType::Ready.as_str().to_owned());
     }
     Ok(())
+}
+
+/// Whether the controller of buckets and keys writes `Ready`.
+fn is_reported_handle(input: &Input<'_>) -> bool {
+    input
+        .cluster()
+        .status
+        .as_ref()
+        .is_some_and(|it| it.condition(ConditionType::ManagementHandleReady.as_str()).is_some())
 }
 
 /// Adds the disk replacement, which is decided from the rest of the status. The conditions of its hold and its rebuild point to it.
@@ -141,16 +177,23 @@ pub(super) fn with_disk(mut parts: Parts, disk: &DiskPlan) -> Parts {
     if let Some(kept) = &disk.kept_volumes {
         parts.records.insert("keptVolumes", Some(serde_json::json!(kept)));
     }
+    if let Some(hold) = parts.conditions.get_mut(ConditionType::NodeLocalOutOfService.as_str()) {
+        match disk.step {
+            Some(Step::SetAside | Step::NewDisks) => {
+                hold.message = hold.message.replace(HOW_TO_RELEASE, "");
+                hold.message += ". However, its disks are being replaced: do not remove the annotation, and follow DiskReplaced instead";
+            }
+            Some(Step::Cancel) if hold.is_true() || hold.reason == OutOfServiceReason::NotProven.as_str() => {
+                "the member is stopped, and returns on its old disks, because its replacement is being cancelled. Do not wipe them or \
+                 remove the annotation, and follow DiskReplaced instead".clone_into(&mut hold.message);
+            }
+            _ => {}
+        }
+    }
     if !disk.is_known {
         return parts;
     }
     parts.set_or_remove(ConditionType::DiskReplaced, disk.condition.clone());
-    if let Some(hold) = parts.conditions.get_mut(ConditionType::NodeLocalOutOfService.as_str())
-        && disk.has_no_disks
-    {
-        hold.message = hold.message.replace(HOW_TO_RELEASE, "");
-        hold.message += ". However, its disks are being replaced: do not remove the annotation, and follow DiskReplaced instead";
-    }
     if let Some(rebuild) = parts.conditions.get_mut(ConditionType::MembersRebuilt.as_str())
         && let Some(turn) = &disk.condition
         && !matches!(turn.reason, Replacing | Completed | Cancelled | Spent)

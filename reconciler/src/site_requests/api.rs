@@ -9,7 +9,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
-use k8s_openapi::api::core::v1::{Node, PersistentVolume};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
@@ -17,7 +17,7 @@ use kube::api::{
 use kube::{Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::request::{Plan, patch};
 use super::{Error, Site};
@@ -97,6 +97,24 @@ impl Api {
             }
         };
         self.call(&K::plural(&()), &name, deleted).await
+    }
+
+    /// Deletes a claim whose volume a replacement has retained, while it is unchanged. That lifts its protection (N165).
+    pub async fn delete_claim(&self, claim: &PersistentVolumeClaim) -> Result<(), Error> {
+        let mut version = claim.resource_version();
+        if claim.labels().contains_key(label::PROTECTED_BY) {
+            let params =
+                PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
+            let lift = Patch::Merge(
+                json!({"metadata": {"resourceVersion": version, "labels": {label::PROTECTED_BY: null}}}),
+            );
+            let (api, name) = (self.api::<PersistentVolumeClaim>(), claim.name_any());
+            version = self
+                .call("persistentvolumeclaims", &name, api.patch(&name, &params, &lift))
+                .await?
+                .resource_version();
+        }
+        self.delete(claim, version).await
     }
 
     /// A Node, if it exists.

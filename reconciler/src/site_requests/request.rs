@@ -4,9 +4,10 @@
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
-use holdfast_crds::operations::requests::{ReplaceRequest, RequestKind};
+use holdfast_crds::operations::requests::{ReplaceRequest, RequestKind, RequestToken};
 use holdfast_crds::reports::conditions::{OutOfServiceReason, PoolsReason};
 use holdfast_crds::reports::status::{NodeLocalService, Verification};
+use holdfast_crds::resources::managers::manifest_tool;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Rule, Version};
 use jiff::Timestamp;
@@ -220,7 +221,11 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
             site.arguments()
         )));
     }
-    let token = format!("kubectl-{}", now.as_millisecond());
+    let is_in_git = writers::manages_spec(&site.cluster)
+        .or_else(|| writers::applied_by(&site.cluster, key::VERIFY_REDUNDANCY))
+        .is_some();
+    let displaced = site.cluster.annotation(key::VERIFY_REDUNDANCY).filter(|_| is_in_git);
+    let token = RequestToken::generated(now.as_millisecond(), displaced);
     plan(
         site,
         Change::one(key::VERIFY_REDUNDANCY, Some(token)),
@@ -361,7 +366,25 @@ pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<
         let next_step = if refusal.rule == Rule::V2 { conflict_advice(site, key) } else { String::new() };
         return Err(Error::refused(format!("refused by {}{in_progress}{next_step}", refusal.message)));
     }
-    Ok(Plan { key, value, also, means, then, warnings: verdict.warnings, cost: "" })
+    let warnings = verdict
+        .warnings
+        .into_iter()
+        .chain(value.as_deref().and_then(|it| undone_by_manifest(site, key, it)))
+        .collect();
+    Ok(Plan { key, value, also, means, then, warnings, cost: "" })
+}
+
+/// The warning for a request that overwrites a value from a manifest.
+fn undone_by_manifest(site: &Site, key: &str, value: &str) -> Option<String> {
+    let entries = site.cluster.metadata.managed_fields.as_deref()?;
+    let tool = manifest_tool(entries, &["metadata", "annotations", key])
+        .filter(|_| site.cluster.annotation(key) != Some(value))?;
+    let effect = match key {
+        key::RESTART_AT => "An earlier time does not affect this restart",
+        key::VERIFY_REDUNDANCY => "That does not affect this proof once the operator has seen the request",
+        _ => "That replaces this request, so make it in the manifest instead",
+    };
+    Some(format!("{tool:?} applies {key} from a manifest, and will restore its value. {effect}"))
 }
 
 /// The command that removes the replacement in the way of a hold, or the hold in the way of a replacement.
@@ -432,6 +455,31 @@ mod tests {
 
     fn site(annotations: &Value, status: &Value) -> Site {
         Site::new(cluster(annotations, status), vec![member(1), member(2), member(3)])
+    }
+
+    #[test]
+    fn a_request_that_overwrites_a_manifest_says_what_its_return_does() {
+        let mut site = site(&json!({key::VERIFY_CONTENT: "git", key::VERIFY_REDUNDANCY: "git"}), &json!({}));
+        let token = |site: &Site| verify(site, false, Timestamp::UNIX_EPOCH).unwrap().value;
+        let warnings = |site: &Site| {
+            crate::site_requests::content::request(site, true, Timestamp::UNIX_EPOCH)
+                .unwrap()
+                .warnings
+                .concat()
+        };
+        assert!(
+            RequestToken::is_new("git", token(&site).as_deref()) && !warnings(&site).contains("manifest")
+        );
+        let fields = json!({"f:spec": {}, "f:metadata": {"f:annotations": {format!("f:{}", key::VERIFY_CONTENT): {}}}});
+        site.cluster.metadata.managed_fields = serde_json::from_value(
+            json!([{"manager": "argocd-controller", "operation": "Update", "fieldsV1": fields}]),
+        )
+        .unwrap();
+        assert_eq!(
+            ["git\n", "next"].map(|it| RequestToken::is_new(it, token(&site).as_deref())),
+            [false, true]
+        );
+        assert!(warnings(&site).contains("make it in the manifest"));
     }
 
     fn plain() -> Site {

@@ -1,6 +1,7 @@
 //! Finds the field manager that set a request on a GarageCluster, from its `managedFields`.
 
 use holdfast_crds::names::{FIELD_MANAGER, HAND_FIELD_MANAGER, is_taken_over_by_flux};
+use holdfast_crds::resources::managers::manifest_tool;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 
@@ -20,16 +21,7 @@ pub fn applied_by<'c>(cluster: &'c GarageCluster, key: &str) -> Option<&'c str> 
 
 /// The field manager of a tool that keeps the spec as a manifest has it. Helm and Argo CD may write without server-side apply.
 pub fn manages_spec(cluster: &GarageCluster) -> Option<&str> {
-    let mut entries = cluster.metadata.managed_fields.iter().flatten();
-    entries.find_map(|entry| {
-        let name = entry
-            .manager
-            .as_deref()
-            .filter(|_| entry.fields_v1.as_ref().is_some_and(|it| it.0.get("f:spec").is_some()))?;
-        let is_tool = ["helm", "argocd"].iter().any(|tool| name.starts_with(tool));
-        let is_manual = [FIELD_MANAGER, HAND_FIELD_MANAGER].contains(&name) || is_taken_over_by_flux(name);
-        (is_tool || entry.operation.as_deref() == Some("Apply") && !is_manual).then_some(name)
-    })
+    manifest_tool(cluster.metadata.managed_fields.as_deref()?, &["spec"])
 }
 
 #[cfg(test)]

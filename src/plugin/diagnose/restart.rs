@@ -17,7 +17,7 @@ use crate::operands::OfSite;
 use crate::request::{self, Change, Plan};
 use crate::verdict::{Verdict, condition, not_yet, words};
 use crate::{Failure, wait};
-use holdfast_reconciler::site_requests::{Error, writers};
+use holdfast_reconciler::site_requests::Error;
 
 /// The arguments of `restart`.
 #[derive(Debug, Args)]
@@ -110,11 +110,6 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
         plan.warnings
             .push(format!("no running member restarts until DisruptionAllowed is True: {}", blocked.message));
     }
-    plan.warnings.extend(writers::applied_by(&site.cluster, RESTART_AT).map(|manager| {
-        format!(
-            "{manager:?} applies {RESTART_AT} from a manifest, and will restore its value. An earlier time does not affect this restart"
-        )
-    }));
     Ok(plan)
 }
 

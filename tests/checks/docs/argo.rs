@@ -44,10 +44,82 @@ fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
         (site("'one'", 1, "False", "MetadataMayBeLost"), "Degraded"),
         ("{metadata = {generation = 1}}".to_owned(), "Progressing"),
     ] {
-        let program =
-            format!("obj = {object}\nlocal function check()\n{check}\nend\nio.write(check().status)");
-        let output = Command::new("lua5.1").args(["-e", &program]).output().expect("running lua5.1");
-        let printed = [output.stdout, output.stderr].concat();
-        assert_eq!(String::from_utf8_lossy(&printed), health, "{object}");
+        assert_eq!(health_of(check, &object), health, "{object}");
+    }
+}
+
+/// Argo CD gives a check no string library.
+fn health_of(check: &str, object: &str) -> String {
+    let program = format!(
+        "string = nil\nobj = {object}\nlocal function check()\n{check}\nend\nio.write(check().status)"
+    );
+    let output = Command::new("lua5.1").args(["-e", &program]).output().expect("running lua5.1");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+#[ignore = "ci: it needs Lua"]
+fn the_example_checks_tell_serving_from_rolled_out_and_cover_every_kind() {
+    let example = std::fs::read_to_string(super::root().join("examples/gitops/argocd-health.yaml")).unwrap();
+    let example: Value = serde_norway::from_str(&example).unwrap();
+    let health = |kind: &str, metadata: &str, spec: &str, conditions: &str| {
+        let conditions = conditions.split_whitespace().map(|it| it.split_once('=').unwrap());
+        let conditions: Vec<_> = conditions
+            .map(|(kind, status)| format!("{{type = '{kind}', status = '{status}', observedGeneration = 1}}"))
+            .collect();
+        let object = format!(
+            "{{metadata = {{{metadata}}}, spec = {{{spec}}}, status = {{conditions = {{{}}}}}}}",
+            conditions.join(",")
+        );
+        health_of(
+            example["data"][format!("resource.customizations.health.garage.rajsingh.info_{kind}")]
+                .as_str()
+                .unwrap(),
+            &object,
+        )
+    };
+    let (current, edited) = ("generation = 1", "generation = 2");
+    for (conditions, serves, rolled_out) in [
+        ("", "Progressing", "Progressing"),
+        ("QuorumAtRisk=False Ready=True StorageRolloutReady=True", "Healthy", "Healthy"),
+        ("QuorumAtRisk=False Ready=True StorageRolloutReady=False", "Healthy", "Progressing"),
+        ("QuorumAtRisk=False Ready=False StorageRolloutReady=True", "Healthy", "Progressing"),
+        (
+            "QuorumAtRisk=False Ready=True StorageRolloutReady=True GatewaysReady=False",
+            "Healthy",
+            "Progressing",
+        ),
+        ("QuorumAtRisk=Unknown Ready=False", "Progressing", "Progressing"),
+        ("QuorumAtRisk=True Ready=False", "Degraded", "Progressing"),
+    ] {
+        let annotated = format!("{current}, annotations = {{['health-check'] = 'rolled-out'}}");
+        let found =
+            [current, &annotated, edited].map(|metadata| health("GarageCluster", metadata, "", conditions));
+        assert_eq!(found, [serves, rolled_out, "Progressing"], "{conditions}");
+    }
+    let check = example["data"]["resource.customizations.health.garage.rajsingh.info_GarageCluster"]
+        .as_str()
+        .unwrap();
+    for (phase, wanted) in [("Proving", "Healthy"), ("Copying", "Progressing")] {
+        let status = format!(
+            "factorChange = {{phase = '{phase}'}}, conditions = {{{{type = 'QuorumAtRisk', status = 'False'}}}}"
+        );
+        assert_eq!(
+            health_of(check, &format!("{{metadata = {{}}, spec = {{}}, status = {{{status}}}}}")),
+            wanted
+        );
+    }
+    for crd in holdfast_crds::resources::crd::all(None).unwrap() {
+        let cases =
+            [(current, "Ready=True"), (current, "Ready=False"), (current, ""), (edited, "Ready=True")];
+        let found = cases.map(|(metadata, conditions)| {
+            health(&crd.spec.names.kind, metadata, "connectTo = {}", conditions)
+        });
+        assert_eq!(
+            found,
+            ["Healthy", "Progressing", "Progressing", "Progressing"],
+            "{}",
+            crd.spec.names.kind
+        );
     }
 }

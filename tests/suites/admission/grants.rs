@@ -41,16 +41,17 @@ pub async fn lint_predicts_what_a_grant_allows(bed: Arc<Bed>) -> TestResult {
     let context = ["--context", "bed"];
 
     let (code, output) = lint("Cluster", &context).await?;
-    assert!(code == Some(1) && output.contains("apply it before this object"), "{code:?}: {output}");
+    assert_eq!(code, Some(0), "{output}");
     for (scope, is_allowed) in [("Referenced", false), ("Cluster", true)] {
         let (code, output) = lint(scope, &[]).await?;
         assert_eq!(code, Some(if is_allowed { 0 } else { 3 }), "{output}");
         let apply = format!("{stored}?fieldManager=test");
         request(&bed.client, Method::PATCH, &apply, "application/apply-patch+yaml", Some(&grant(scope)))
             .await?;
-        let created = post(&bed.client, &format!("{API}/readers/garagekeys?dryRun=All"), &key).await;
-        let refusal = created.err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(if is_allowed { refusal.is_empty() } else { refusal.contains("B4") }, "{scope}: {refusal}");
+        let (_, warning) = bed
+            .kubectl_with_warnings(&["create", "--dry-run=server", "-f", "-"], Some(&key.to_string()))
+            .await?;
+        assert!(if is_allowed { warning.is_empty() } else { warning.contains("B4") }, "{scope}: {warning}");
     }
     // The stored grant admits the key, but the input narrows that grant.
     let (code, output) = lint("Referenced", &context).await?;

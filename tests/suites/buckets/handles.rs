@@ -68,9 +68,11 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
     );
     world.apply(&[secret.clone(), handle, bucket, key]).await?;
     world.wait_message(BUCKET, "remote/backups", "not signed by a trusted CA").await?;
+    world.wait_message(CLUSTER, "remote/nas", "not signed by a trusted CA").await?;
     secret["stringData"]["ca.crt"] = json!(ca);
     world.apply(&[secret]).await?;
     world.until(CLUSTER, "remote/nas", |handle| handle["status"]["phase"] == "Running").await?;
+    world.ready(CLUSTER, "remote/nas").await?;
     assert_eq!(text(&world.ready(KEY, "remote/backups").await?, "accessKeyId"), derived["accessKeyId"]);
     assert_eq!(world.data("remote/backups").await?["endpoint"], "https://s3.nas.example");
     world.put("remote/backups", "backups").await?;

@@ -317,9 +317,15 @@ async fn no_namespace_reaches_the_buckets_keys_or_secrets_of_another(bed: Arc<Be
         (BUCKET, "other", json!({"bucketId": cache}), "B5"),
         (BUCKET, "plain", json!({"clusterRef": {"name": "site-b"}}), "B2"),
     ] {
-        let refusal =
-            world.apply(&[object(kind, name, spec.clone())]).await.expect_err(&spec.to_string()).to_string();
-        assert!(refusal.contains(&format!("{rule}: spec.")), "{spec}: {refusal}");
+        let manifest = object(kind, name, spec.clone()).to_string();
+        let answer = eventually("a decision of the webhook", async || {
+            let answer =
+                bed.kubectl_with_warnings(&["apply", "--dry-run=server", "-f", "-"], Some(&manifest)).await;
+            let text = answer.as_ref().map_or_else(ToString::to_string, |(_, warnings)| warnings.clone());
+            if text.contains(&format!("{rule}: spec.")) { Ok(answer) } else { Err(text.into()) }
+        });
+        // Only what a grant could allow is admitted, with a warning. The suite `flux` shows that it gets nothing.
+        assert_eq!(answer.await?.is_ok(), name.contains('/') && rule != "B1", "{spec}");
     }
     let exposed = yaml(&[object(BUCKET, "other", json!({"websiteExposure": {"hostnames": ["a.example"]}}))])?;
     let (_, warning) =

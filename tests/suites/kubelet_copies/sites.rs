@@ -32,6 +32,8 @@ pub async fn start(admin: &Admin, volumes: &str) -> Result<()> {
     admin.bed.apply(&claims::manifest("kn-1", volumes)?).await?;
     let example = std::fs::read_to_string(tools::workspace().join("examples/claims.yaml"))?;
     let mut cluster: Value = serde_norway::from_str(&example.replace("site-a", name))?;
+    cluster["spec"]["admin"] =
+        json!({"adminTokenSecretRef": {"name": admin.site.secret(), "key": "admin-token"}});
     let storage = json!({"replicas": 1, "resources": {"requests": {"cpu": "100m"}}});
     json_patch::merge(
         &mut cluster,

@@ -45,7 +45,6 @@ pub async fn a_pod_passes_restricted_with_the_profile_of_its_container(bed: Arc<
     bed.shell(&format!(
         "set -e; kubectl create namespace strict
          kubectl label namespace strict pod-security.kubernetes.io/enforce=restricted
-         kubectl -n strict create secret generic site-a-admin --from-literal=admin-token=0123456789abcdef0123456789abcdef
          sed '/: 65532/d; s/namespace: objects/namespace: strict/; s/Name: local/Name: none/' '{}' | kubectl apply -f -",
         example.display()
     ))

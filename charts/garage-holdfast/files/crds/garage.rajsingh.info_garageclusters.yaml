@@ -1765,6 +1765,8 @@ spec:
             - message: 'gateway: true and connectTo must be set together'
               rule: '(has(self.gateway) && self.gateway) == has(self.connectTo)'
           status:
+            default:
+              observedGeneration: -1
             properties:
               activeRepairs:
                 items:
@@ -3220,7 +3222,7 @@ spec:
                 description: Admin API settings.
                 properties:
                   adminTokenSecretRef:
-                    description: The Secret with the admin token. Required with pools, and never generated.
+                    description: The Secret with the admin token. Without it, a new site with storage gets a generated one.
                     properties:
                       key:
                         description: The key in the Secret.
@@ -7206,6 +7208,8 @@ spec:
             - message: a gateway tier requires storage or connectTo
               rule: '!has(self.gateway) || has(self.storage) || has(self.connectTo)'
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of a GarageCluster. It is the same in both versions.
             properties:
               activeRepairs:

@@ -1115,6 +1115,8 @@ spec:
             - message: 'gateway cannot be changed, because storage nodes and gateways have different disks: create a GarageNode with another name'
               rule: '(has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)'
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of a GarageNode.
             properties:
               address:

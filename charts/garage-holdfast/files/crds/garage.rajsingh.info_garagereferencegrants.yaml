@@ -124,6 +124,13 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              conditions:
+              - type: Ready
+                status: Unknown
+                reason: Pending
+                message: The operator has not reconciled this object yet
+                lastTransitionTime: '1970-01-01T00:00:00Z'
             description: The observed state of a grant.
             properties:
               conditions:

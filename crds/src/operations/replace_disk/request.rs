@@ -9,6 +9,7 @@ use super::Selection;
 use crate::ids::{KubernetesNodeName, MemberName, NodeId};
 use crate::names::annotation::cluster as key;
 use crate::operations::requests::{Acknowledgement, InvalidRequest, ReplaceRequest};
+use crate::reports::cluster_status::UNSEEN;
 use crate::resources::v1beta2::GarageCluster;
 
 /// What is escaped in a directory, so that it stays one word.
@@ -196,8 +197,12 @@ impl GarageCluster {
     pub fn new_disk_request(&self) -> Option<DiskRequest> {
         let request = self.disk_request()?.ok()?;
         let has_begun = self.disk_replacement().is_some_and(|record| record.answers(&request));
-        let is_spent =
-            self.status.as_ref()?.spent_requests.as_ref().is_some_and(|it| it.has_disk_request(&request));
+        // Before the first reconcile, nothing says yet that a request from the site's manifest is spent.
+        let status = self
+            .status
+            .as_ref()
+            .filter(|it| it.observed_generation != Some(UNSEEN) || !it.conditions.is_empty())?;
+        let is_spent = status.spent_requests.as_ref().is_some_and(|it| it.has_disk_request(&request));
         (!has_begun && !is_spent).then_some(request)
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
+use crate::names::h16;
 use crate::reports::status::Time;
 
 /// Longest `verify-redundancy` token, in characters.
@@ -240,7 +241,21 @@ impl RequestToken {
     /// Whether a token asks for a proof that the recorded one did not ask for. The white space around it does not count: a block
     /// scalar in Git ends with a line end, and another operator records it without.
     pub fn is_new(token: &str, recorded: Option<&str>) -> bool {
-        recorded.map(str::trim) != Some(token.trim())
+        recorded.map(str::trim).is_none_or(|recorded| {
+            recorded != token.trim() && Self::displaced_by(recorded).is_none_or(|it| it != h16(token.trim()))
+        })
+    }
+
+    /// The token of a request that the plugin or the operator makes at this time. `displaced` is the token that it overwrites, if a
+    /// manifest may bring that back. It is then no longer [new](Self::is_new).
+    pub fn generated(millisecond: i64, displaced: Option<&str>) -> String {
+        let digest = displaced.map(|it| Self::displaced_by(it).map_or_else(|| h16(it.trim()), str::to_owned));
+        format!("kubectl-{millisecond}{}", digest.map(|it| format!("-after-{it}")).unwrap_or_default())
+    }
+
+    /// The digest of the token that a generated one has overwritten.
+    fn displaced_by(token: &str) -> Option<&str> {
+        Some(token.strip_prefix("kubectl-")?.split_once("-after-")?.1)
     }
 
     /// The token.

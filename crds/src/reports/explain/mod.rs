@@ -481,7 +481,7 @@ table! {
     }
     Ready {
         ClusterReady True Good
-            "Every member is ready, and the layout exists and is settled."
+            "Every member is ready, and the layout exists and is settled. For a handle, the Admin API answers."
             "Nothing.";
         NotAllReplicasReady False Waiting
             "Some of the cluster's Pods are not ready."
@@ -492,6 +492,9 @@ table! {
         ReconcileFailed False Act
             "The operator could not reconcile this object. The message shows the error."
             "Fix what the message names.";
+        Pending Unknown Waiting
+            "The operator has not reconciled this bucket, key or grant yet."
+            "If this lasts, check that the operator runs, watches this namespace and has buckets.manage enabled.";
         BucketReady True Good
             "The bucket matches its GarageBucket."
             "Nothing.";
@@ -1014,7 +1017,8 @@ mod tests {
     use super::*;
     use crate::reports::conditions::{
         AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, IgnoredReason,
-        InUseReason, LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason, UnownedKeysReason,
+        InUseReason, LifecycleReason, PendingReason, PermissionsReason, QuotaReason, RecoveryReason,
+        UnownedKeysReason,
     };
     use crate::reports::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
@@ -1040,7 +1044,7 @@ mod tests {
             StatusPruned: StatusPrunedReason;
             UnsupportedFields: UnsupportedReason;
             MonitoringReady: MonitoringReason;
-            Ready: ReadyReason, NodeReadyReason, AccessReason;
+            Ready: ReadyReason, NodeReadyReason, AccessReason, PendingReason;
             Adopted: AdoptionReason;
             DeletionBlocked: DeletionReason;
             LifecycleConfigured: LifecycleReason;

@@ -206,7 +206,7 @@ pub struct AdminSpec {
     pub bind_port: Option<i32>,
     /// The address to listen on. A port in it overrides `bindPort`.
     pub bind_address: Option<String>,
-    /// The Secret with the admin token. Required with pools, and never generated.
+    /// The Secret with the admin token. Without it, a new site with storage gets a generated one.
     pub admin_token_secret_ref: Option<SecretKeyRef>,
     /// The Secret with the metrics token.
     pub metrics_token_secret_ref: Option<SecretKeyRef>,

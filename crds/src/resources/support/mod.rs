@@ -10,14 +10,17 @@ use serde_json::Value;
 
 use crate::ids::Quoted;
 use crate::resources::convert::{Version, convert_value};
+use crate::resources::managers::irreversible_edits;
 use crate::validate::{ascii, unit_slips};
 
+mod admin_token;
 mod gateways;
 mod reference;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub use admin_token::may_generate_admin_token;
 pub use gateways::gateway_faults;
 pub(crate) use reference::section;
 pub use table::{CLUSTER, NODE};
@@ -246,8 +249,8 @@ fn unknown(table: &[Row], object: &Value) -> Vec<Unsupported> {
     found
 }
 
-/// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40), and its new values with a
-/// wrong unit.
+/// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40), its new values with a
+/// wrong unit, and manual edits that its manifest cannot take back.
 pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     /// The API server truncates a response whose warnings exceed 4096 characters.
     const MOST: usize = 12;
@@ -263,5 +266,6 @@ pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     let known = old.map(unit_slips).unwrap_or_default();
     let slips = unit_slips(new).into_iter().filter(|slip| !known.contains(slip));
     warnings.extend(slips.map(|slip| slip.message).take(MOST.saturating_sub(added.len())));
+    warnings.extend(old.into_iter().flat_map(|old| irreversible_edits(old, new)).map(ascii));
     warnings
 }

@@ -42,7 +42,7 @@ fn table(out: &mut String, kind: &str, rows: &[Row]) {
                     Values::Any | Values::Present if limit.when.is_empty() => "no".to_owned(),
                     Values::Any | Values::Present => format!("not {}", limit.when),
                     Values::Only(value) => format!("except `{value}` {}", limit.when).trim_end().to_owned(),
-                    Values::Missing => "yes, and required".to_owned(),
+                    Values::Missing => "yes".to_owned(),
                 };
                 let blocks = match limit.values {
                     _ if !limit.forbids_migration => "",

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Values::{Any, Missing, Only, Present};
 use super::gateways::is_edge;
-use super::{Limit, Row, Support, Values};
+use super::{Limit, Row, Support, Values, asks_for_something, may_generate_admin_token};
 
 type Names = &'static [&'static str];
 
@@ -86,6 +86,13 @@ fn advertises_nothing(object: &Value) -> bool {
 
 fn has_pools(object: &Value) -> bool {
     object["spec"]["storage"]["nodeLocalPools"].as_array().is_some_and(|pools| !pools.is_empty())
+}
+
+fn has_only_pools_with_addresses(object: &Value) -> bool {
+    let mut pools = object["spec"]["storage"]["nodeLocalPools"].as_array().into_iter().flatten();
+    has_pools(object)
+        && !has_default_group(object)
+        && pools.all(|pool| asks_for_something(&pool["network"]["rpcPublicAddrTemplate"]))
 }
 
 fn is_storage_node(object: &Value) -> bool {
@@ -248,16 +255,18 @@ pub static CLUSTER: &[Row] = &[
         Any,
         "only a single member on claims advertises this address; use spec.storage.rpcPublicAddr, or a pool's network.rpcPublicAddrTemplate",
     )
-    .when("for pools, or several members", advertises_nothing),
+    .when("for several members, or pools without their own addresses", |object| {
+        advertises_nothing(object) && !has_only_pools_with_addresses(object)
+    }),
     breaks(TOP, &["connectTo"], Present, "together with spec.storage, it makes the operator run no member; remove one of the two")
         .when("with `spec.storage`", has_storage),
     breaks(
         &["admin"],
         &["adminTokenSecretRef"],
         Missing,
-        "the operator starts no member without an admin token; create a Secret with one and name it there",
+        "the operator generates an admin token only for a new site, and starts no member without one; create a Secret with one and name it there",
     )
-    .only_if(runs_members),
+    .only_if(|object| runs_members(object) && !may_generate_admin_token(object)),
     breaks(GROUP_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(has_default_group),
     breaks(
         TOP,

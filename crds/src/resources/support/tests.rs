@@ -143,7 +143,6 @@ fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
             json!({"publicEndpoint": {"type": "LoadBalancer"}, "storage": {"replicas": 0, "nodeLocalPools": [{"name": "fast"}]}}),
             "spec.publicEndpoint!",
         ),
-        (json!({"admin": {"bindPort": 3903}}), "spec.admin.adminTokenSecretRef!"),
         (json!({"storage": {"data": {"type": "EmptyDir"}}}), "spec.storage.data.type: EmptyDir!"),
         (json!({"layoutManagement": {"minNodesHealthy": 2}}), "spec.layoutManagement.minNodesHealthy"),
         (
@@ -266,4 +265,45 @@ fn admission_warns_only_about_what_a_change_adds() {
     );
     let many: Value = (0..100).map(|index| (format!("field{index}"), 1)).collect();
     assert!(warnings(None, &site(&many)).last().unwrap().starts_with("88 more fields"));
+}
+
+#[test]
+fn only_a_site_that_has_run_without_a_generated_token_needs_its_own() {
+    let mut cluster = site(&json!({"admin": {"bindPort": 3903}}));
+    assert_eq!(unsupported(&cluster), []);
+    cluster["status"] = json!({"readyReplicas": 3});
+    assert_eq!(named(&cluster), ["spec.admin.adminTokenSecretRef!"]);
+}
+
+#[test]
+fn a_shared_address_blocks_nothing_if_every_pool_has_its_own() {
+    let own = json!({"name": "fast", "network": {"rpcPublicAddrTemplate": "{node}.example:3901"}});
+    for (replicas, pools, blockers) in
+        [(0, json!([own]), 0), (0, json!([own, {"name": "slow"}]), 1), (3, json!([own]), 1)]
+    {
+        let spec = json!({"network": {"rpcPublicAddr": "east.example:3901"}, "storage": {"replicas": replicas, "nodeLocalPools": pools}});
+        assert_eq!(named(&site(&spec)), vec!["spec.network.rpcPublicAddr!"; blockers], "{spec}");
+    }
+}
+
+#[test]
+fn only_a_manual_change_of_a_size_from_a_manifest_gets_a_warning() {
+    let sized = |size: &str, (manager, operation): (&str, &str)| {
+        let mut cluster = site(&json!({"storage": {"data": {"size": size}}}));
+        let fields = json!({"f:spec": {"f:storage": {"f:data": {"f:size": {}}}}});
+        cluster["metadata"]["managedFields"] =
+            json!([{"manager": manager, "operation": operation, "fieldsV1": fields}]);
+        cluster
+    };
+    let (flux, argo, manual) =
+        (("kustomize-controller", "Apply"), ("argocd-controller", "Update"), ("kubectl-patch", "Update"));
+    for (before, now, count) in
+        [(flux, manual, 1), (argo, manual, 1), (flux, flux, 0), (manual, manual, 0), (manual, flux, 0)]
+    {
+        assert_eq!(
+            warnings(Some(&sized("5Gi", before)), &sized("6Gi", now)).len(),
+            count,
+            "{before:?} {now:?}"
+        );
+    }
 }

@@ -18,16 +18,17 @@ use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::workloads::{RETENTION, patch};
-use super::{group, volumes};
+use super::{group, protection, volumes};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::site::members::removed;
 use crate::site::updates::adoption;
 
-/// Releases the claims of a live site, and keeps its finalizer in step with its policy.
+/// Releases and protects the claims of a live site, and keeps its finalizer in step with its policy.
 pub(crate) fn plan(view: &KubernetesView) -> Vec<Action> {
     let mut actions = release_all(view);
+    actions.extend(protection::plan(view));
     let cluster = &*view.cluster;
     if !deletes_claims(cluster) {
         actions.extend(remove_finalizer(cluster));
@@ -89,6 +90,11 @@ fn is_orphaning(view: &KubernetesView) -> bool {
 /// Makes each StatefulSet the owner of the claims that were created for it, so that they last exactly as long as it does. A
 /// deletion in the foreground may have removed the StatefulSets of the default group already, and their claims are deleted here.
 fn give_up(view: &KubernetesView) -> Vec<Action> {
+    // The site may have been deleted just after its protection was lifted.
+    let labels = protection::plan(view);
+    if !labels.is_empty() {
+        return labels;
+    }
     // Without the GarageNodes, an existing claim cannot be told from another.
     let Some(nodes) = &view.garage_nodes else { return Vec::new() };
     let mut existing: BTreeSet<String> =

@@ -5,7 +5,7 @@ use holdfast_crds::resources::spec::PvcRetention;
 use holdfast_crds::storage::claims::{self, Volumes};
 use kube::ResourceExt as _;
 
-use super::{group, retention, switch};
+use super::{group, protection, retention, switch};
 use crate::act::{Action, Kind};
 use crate::backend::Retirement;
 use crate::backend::objects::delete;
@@ -36,6 +36,9 @@ pub(super) fn plan(
     let (stop, retain) = (stop(view, namespace, name), retention::release(view, name));
     // Only whenScaled decides about the claims of a removed member, so the StatefulSet must not own them when it is deleted.
     let mut cleanup: Vec<Action> = stop.iter().chain(&retain).cloned().collect();
+    if cleanup.is_empty() {
+        cleanup = protection::lift_member(view, name);
+    }
     if cleanup.is_empty() {
         cleanup.extend(view.stateful_sets.get(name).and_then(|set| delete(Kind::StatefulSet, set.as_ref())));
         let given_up = with_claims.map(|own| given_up(view, own));

@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
-use super::{switch, users, volumes, workloads};
+use super::{released, switch, users, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::members::identity;
@@ -303,11 +303,14 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     waits(format!("Pod {} of {member_name} is not scheduled{says}{next}", pod.name_any()));
                 let is_tied = cordoned.is_some() && claims(spec, view).any(volumes::is_bound);
                 let pending = || pending_claim(spec, view, &says).filter(|_| !is_tied);
-                match unusable_claim(spec, view).or_else(pending) {
-                    Some(why) => {
+                let released = claims(spec, view)
+                    .find_map(|claim| view.refused_pods.get(&released::key(&claim.name_any())));
+                match (released, unusable_claim(spec, view).or_else(pending)) {
+                    (Some(advice), _) => Problem::new(PoolsReason::VolumeUnavailable, advice.clone()),
+                    (None, Some(why)) => {
                         after_grace(pod.creation_timestamp().map(|at| at.0), unscheduled, unavailable(why))
                     }
-                    None => unscheduled,
+                    (None, None) => unscheduled,
                 }
             }
             Some(node) => match startup::not_running(member_name, &PROFILE, node, pod) {

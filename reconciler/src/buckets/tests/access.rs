@@ -74,7 +74,9 @@ impl World {
     fn edit(&self, key: &mut GarageKey, entries: Value) -> Vec<String> {
         key.spec.bucket_permissions = from(entries);
         let info = KeyInfo { name: key.display_name().to_owned(), ..infos(READ).1 };
-        let plan = key::plan(key, &info, &[("B".to_owned(), vec!["data".to_owned()])].into(), &self.0, now());
+        let listing =
+            [("B", "data"), ("T", "theirs")].map(|(id, alias)| (id.to_owned(), vec![alias.to_owned()]));
+        let plan = key::plan(key, &info, &listing.into(), &self.0, now());
         key.status = Some(plan.after);
         words(&plan.changes)
     }
@@ -94,6 +96,40 @@ fn an_entry_that_is_renamed_keeps_its_access_until_it_resolves() {
     let other: GarageBucket = placed("a/not-there-yet", json!({}), json!({"bucketId": "C"}));
     let changes = world.with(&other).edit(&mut key, json!([reader("a/not-there-yet")]));
     assert_eq!(changes, [REVOKED[0], "grant read on bucket C to key K"]);
+}
+
+#[test]
+fn an_entry_that_waits_for_its_grant_keeps_the_access_that_it_replaces() {
+    let world = World::tenants().with(&bucket_b("a/data", json!({})));
+    let mut key = key_k("a/app", json!({}));
+    let by_alias = json!({"globalAlias": "theirs", "read": true});
+    for entry in [reader("a/data"), by_alias.clone(), by_alias, reader("typo/data"), reader("typo/data")] {
+        assert_eq!(world.edit(&mut key, json!([entry])), NOTHING, "{entry}");
+    }
+    assert_eq!(
+        World::tenants().with(&bucket_b("b/data", json!({}))).edit(&mut key, json!([reader("typo/data")])),
+        REVOKED
+    );
+
+    let mut bucket =
+        bucket_b("a/data", json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}));
+    for (named, actual, revocations) in
+        [("a", "a/app", 0), ("typo", "a/app", 0), ("typo", "a/app", 0), ("typo", "b/app", 1)]
+    {
+        bucket.spec.key_permissions[0].key_ref.namespace = Some(named.to_owned());
+        let world = World::tenants().with(&bucket).with(&key_k(actual, json!({})));
+        let plan = bucket::plan(&bucket, &infos(READ).0, &world.0, now());
+        assert_eq!(words(&plan.changes), REVOKED[..revocations], "{named} {actual}");
+        bucket.status = Some(plan.after);
+    }
+}
+
+#[test]
+fn a_bucket_without_a_grant_does_not_keep_another_from_being_deleted() {
+    let (own, mut other): (_, GarageBucket) =
+        (bucket_b("a/data", json!({})), placed("c/data", json!({"bucketId": "B"}), Value::Null));
+    other.spec.cluster_ref.name = "handle".to_owned();
+    assert!(bucket::may_delete(&own, &World::tenants().with(&own).with(&other).0));
 }
 
 #[test]
@@ -291,6 +327,12 @@ fn a_key_has_an_heir_only_if_a_new_object_asks_for_it() {
     assert_eq!(heir("a/new", import("other"), same_key()), Some(true));
     assert_eq!(heir("b/new", import("other"), same_key()), Some(false));
     assert_eq!(heir("c/new", import("other"), same_key()), None, "it may not use the cluster");
+    // A move whose grant for the cluster was forgotten must not destroy the key.
+    assert_eq!(heir("c/app", import("other"), same_key()), Some(false));
+    assert_eq!(
+        heir("c/new", json!({"renamedFrom": {"name": "app", "namespace": "a"}}), Origin::Derived),
+        Some(false)
+    );
     assert_eq!(heir("a/new", import("login"), Origin::Imported("other".into())), None);
     assert_eq!(
         heir("a/new", import("login"), Origin::Unknown),

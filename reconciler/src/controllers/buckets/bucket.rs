@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_crds::buckets::names::{BUCKET_FINALIZER, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS};
+use holdfast_crds::buckets::names::{BUCKET_FINALIZER, CLEANUP_DONE, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS};
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageBucket, GarageBucketStatus, Name, check_bucket};
 use holdfast_crds::reports::conditions::{
     AccessReason, Condition, ConditionType, DeletionReason, LifecycleReason,
 };
+use holdfast_crds::resources::managers::manifest_tool;
 use jiff::Timestamp;
 use serde_json::json;
 use tokio::time::Instant;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, Managed, Run};
-use super::{adoption, loss, recovery};
+use super::{Kind, adoption, loss, recovery};
 use crate::buckets::adoption::{Basis, Found};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Unstored};
@@ -256,13 +257,30 @@ async fn remove_uploads(
     connection: &Connection,
     id: &str,
 ) -> Result<Option<&'static str>, Failure> {
+    let token = bucket::cleanup_token(&run.object);
+    if token.is_none() {
+        run.annotate(CLEANUP_DONE, None).await?;
+    }
     let Some(cleanup) = bucket::cleanup(&run.object, id) else { return Ok(None) };
     if let Some(why) = trust::staleness(&connection.target, &connection.health) {
         run.again_within(CLEANUP_RETRY);
         return Ok(Some(why));
     }
     run.session.change(connection, &cleanup).await?;
-    run.patch_metadata(json!({"annotations": {CLEANUP_UPLOADS: null, CLEANUP_OLDER_THAN: null}})).await?;
+    // B32: a tool would apply a removed annotation again. The directory keeps no field managers, so they are read here.
+    let managers = run
+        .shared
+        .get(Kind::Bucket, &Name::of(&run.object))
+        .await?
+        .and_then(|it| it.metadata.managed_fields)
+        .unwrap_or_default();
+    let is_manual = |key| manifest_tool(&managers, &["metadata", "annotations", key]).is_none();
+    let annotations = match [CLEANUP_UPLOADS, CLEANUP_OLDER_THAN].map(is_manual) {
+        [false, _] => json!({CLEANUP_DONE: token}),
+        [true, false] => json!({CLEANUP_UPLOADS: null}),
+        [true, true] => json!({CLEANUP_UPLOADS: null, CLEANUP_OLDER_THAN: null}),
+    };
+    run.patch_metadata(json!({"annotations": annotations})).await?;
     run.event(false, "UploadsRemoved", "Removed the old incomplete multipart uploads").await;
     Ok(None)
 }

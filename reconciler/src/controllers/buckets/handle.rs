@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::Name;
-use holdfast_crds::reports::conditions::{Condition, ConditionType, HandleReason};
+use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, HandleReason, ReadyReason};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use serde_json::json;
@@ -59,13 +59,16 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
     drop(session);
     let (stored, generation) = (cluster.status.clone().unwrap_or_default(), cluster.metadata.generation);
     let mut conditions = stored.conditions.clone();
-    set_condition(
-        &mut conditions,
-        ConditionType::ManagementHandleReady,
-        Some(condition.written()),
-        generation,
-        Timestamp::now(),
-    );
+    let ready = if condition.is_true() {
+        Condition::yes(ReadyReason::ClusterReady, condition.message.clone()).written()
+    } else {
+        Condition::no(AccessReason::ReconcileFailed, condition.message.clone()).written()
+    };
+    for (kind, value) in
+        [(ConditionType::ManagementHandleReady, condition.written()), (ConditionType::Ready, ready)]
+    {
+        set_condition(&mut conditions, kind, Some(value), generation, Timestamp::now());
+    }
     if (Some(phase), generation, &conditions)
         != (stored.phase.as_deref(), stored.observed_generation, &stored.conditions)
     {

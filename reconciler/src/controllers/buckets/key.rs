@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT};
+use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT, USED_REVISION};
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, Problem, ToKind, check_key};
 use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
 use jiff::Timestamp;
@@ -17,7 +17,7 @@ use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Evidence, Subject, Unstored};
 use crate::buckets::handover::{Heir, check_renamed};
 use crate::buckets::pace::{self, Need};
-use crate::buckets::rotation::{is_due, is_preparing};
+use crate::buckets::rotation::{is_due, is_preparing, used_revision};
 use crate::buckets::{Failure, Listing, ignored, key, record};
 use crate::garage::buckets::{Call, KeyInfo};
 
@@ -134,6 +134,7 @@ impl Managed for GarageKey {
                 run.again_within(due);
             }
         }
+        run.annotate(USED_REVISION, used_revision(&run.object)).await?;
         if let Some(failure) = postponed.or(plan.denied.map(Failure::from)).or(plan.unresolved) {
             return Err(failure);
         }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
-use holdfast_crds::buckets::{GarageKey, Name, Referrer, is_released};
-use holdfast_crds::reports::conditions::{AccessReason, AdoptionReason, Condition, ConditionType};
+use holdfast_crds::buckets::{GarageKey, Name, Referrer, ToKind, is_released};
+use holdfast_crds::reports::conditions::{
+    AccessReason, AdoptionReason, Condition, ConditionType, PendingReason,
+};
 use holdfast_crds::text::list;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
@@ -207,8 +209,20 @@ impl<K: Managed> Run<'_, K> {
         self.due = self.due.min(time);
     }
 
+    /// B31: a new object without a grant for its cluster causes no call, and learns nothing about that namespace.
+    fn check_admitted(&self) -> Result<(), Failure> {
+        if self.object.garage_id().is_some() {
+            return Ok(());
+        }
+        let cluster = self.object.cluster_name();
+        Ok(self
+            .shared
+            .decide(|directory| directory.check_grant(&self.object, ToKind::GarageCluster, &cluster))?)
+    }
+
     async fn converge(&mut self) -> Result<(), Failure> {
         self.check_readable()?;
+        self.check_admitted()?;
         self.shared
             .decide(|directory| crate::buckets::check_namespace(&self.object.cluster_name(), directory))?;
         let applied = K::apply(self).await;
@@ -265,7 +279,7 @@ impl<K: Managed> Run<'_, K> {
         let mut note = None;
         if id.is_some() && !self.shared.decide(|directory| directory.is_owner(&self.object)) {
             note = stays(", because another object manages it");
-        } else if self.object.is_retained() {
+        } else if self.object.is_retained() || self.check_admitted().is_err() {
             if id.is_some() {
                 K::retain(self).await?;
             }
@@ -363,10 +377,16 @@ impl<K: Managed> Run<'_, K> {
         stored.inspect_err(|error| tracing::warn!(object = %Name::of(&self.object), failure.message, error.message, "status not written"))
     }
 
-    /// Sets or removes a condition, with an Event when its reason is new.
+    /// Sets or removes a condition, with an Event when its reason is new, or it lists other ignored requests.
     pub(super) async fn announce(&mut self, kind: ConditionType, value: Option<Condition>, is_warning: bool) {
-        let known = condition(K::common(&mut self.status).conditions, kind).map(|known| known.reason.clone());
-        if let Some(value) = value.as_ref().filter(|value| known.as_deref() != Some(value.reason)) {
+        let known = condition(K::common(&mut self.status).conditions, kind);
+        let is_new = |value: &&Condition| {
+            known.is_none_or(|it| {
+                it.reason != value.reason
+                    || kind == ConditionType::RequestIgnored && it.message != value.message
+            })
+        };
+        if let Some(value) = value.as_ref().filter(is_new) {
             self.event(is_warning, value.reason, &value.message).await;
         }
         self.set(kind, value);
@@ -445,6 +465,10 @@ impl<K: Managed> Run<'_, K> {
     }
 
     pub(super) async fn store(&mut self) -> Result<(), Failure> {
+        // N164: a status from a record has no `Ready`, and would count as ready.
+        if condition(K::common(&mut self.status).conditions, ConditionType::Ready).is_none() {
+            self.set(ConditionType::Ready, Some(PendingReason::condition().written()));
+        }
         let stored = self
             .shared
             .patch_status(K::QUEUE, &self.object, (self.object.stored_status(), &self.status))
@@ -470,6 +494,14 @@ impl<K: Managed> Run<'_, K> {
         let stored =
             self.shared.patch(K::QUEUE, &Name::of(&self.object), json!({"metadata": metadata})).await?;
         self.take(stored)
+    }
+
+    /// Sets or removes one of the operator's annotations, unless that is done.
+    pub(super) async fn annotate(&mut self, key: &str, value: Option<String>) -> Result<(), Failure> {
+        if self.object.annotations().get(key) == value.as_ref() {
+            return Ok(());
+        }
+        self.patch_metadata(json!({"annotations": {key: value}})).await
     }
 
     /// Connects, and adds the finalizer before anything can be created.

@@ -22,6 +22,7 @@ use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
 use crate::decision::{self, Decision, unwatched};
 use crate::observe::Observation;
 use crate::operations::conflicts;
+use crate::operations::maintenance::is_new;
 use crate::site::resources::eviction;
 use crate::site_objects::load;
 use crate::site_plan;
@@ -100,7 +101,7 @@ pub(super) async fn run(
         }
         return Err(Error::Load(why.clone()));
     }
-    if !is_stored && live.raw["status"].is_null() {
+    if !is_stored && is_new(&live.cluster) {
         // The requests that a new cluster was created with must be recorded as spent before a member is activated.
         return Ok(Next::Active(AFTER_ACTION));
     }

@@ -1,7 +1,9 @@
 //! What a site publishes when all planners work together.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod admin_token;
 mod federated;
+mod ready;
 mod single;
 mod successors;
 

@@ -146,13 +146,15 @@ fn a_disk_replacement_asks_for_its_trial_and_then_for_its_permissions() {
 fn a_hold_does_not_advise_releasing_a_member_without_disks() {
     let (mut world, now) = (World::settled(true), Time::new(now()));
     let request = format!("{MEMBER}/{}", id(0x22)).parse().unwrap();
-    for (step, is_advised) in [(Step::Verify, true), (Step::SetAside, false), (Step::NewDisks, false)] {
+    for (step, is_advised) in
+        [(Step::Verify, true), (Step::SetAside, false), (Step::NewDisks, false), (Step::Cancel, false)]
+    {
         let record = Record::new(&world.kubernetes().cluster, &request, now).at(step, now);
         patch(&mut world, &json!({"metadata": {"annotations": {REPLACE_DISK: record.text()}}}));
         let mut parts = Parts::default();
         parts.set(
             NodeLocalOutOfService,
-            Condition::yes(OutOfServiceReason::SafeToService, format!("it is off{HOW_TO_RELEASE}")),
+            Condition::yes(OutOfServiceReason::SafeToService, format!("you may wipe it{HOW_TO_RELEASE}")),
         );
         let found = Found { objects: Some(Err(Error::failed("no volumes"))), ..Found::default() };
         let site = Box::new(Site::new((*world.kubernetes().cluster).clone(), Vec::new()));
@@ -160,6 +162,7 @@ fn a_hold_does_not_advise_releasing_a_member_without_disks() {
         let message = &parts.conditions[NodeLocalOutOfService.as_str()].message;
         assert_eq!(message.contains("bring the member back"), is_advised, "{message}");
         assert_eq!(message.contains("follow DiskReplaced"), !is_advised, "{message}");
+        assert_eq!(message.contains("may wipe"), step != Step::Cancel, "{message}");
     }
 }
 

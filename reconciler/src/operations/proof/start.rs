@@ -31,14 +31,14 @@ impl Evaluation<'_> {
         // A higher version with the same hash is only recorded.
         self.verification.layout_version = version;
 
-        let token = self
-            .facts
-            .site
-            .token
-            .clone()
-            .filter(|token| RequestToken::is_new(token, self.verification.request_token.as_deref()));
-        if let Some(token) = token {
-            self.verification.request_token = Some(token);
+        let (token, recorded) =
+            (self.facts.site.token.as_deref(), self.verification.request_token.as_deref());
+        let is_requested = token.is_some_and(|token| RequestToken::is_new(token, recorded));
+        // A token that a manifest has brought back starts nothing, but is recorded, because health checks compare the two.
+        if let Some(token) = token.filter(|token| Some(token.trim()) != recorded.map(str::trim)) {
+            self.verification.request_token = Some(token.to_owned());
+        }
+        if is_requested {
             self.restart(Trigger::Requested);
         } else if self.is_required_by_removal(changed.is_some()) {
             self.restart(Trigger::NodeChanged);

@@ -99,7 +99,7 @@ impl Action {
                 api.patch_node(&node.name_any(), patch).await
             }
             Self::CreateClaim(claim) => Box::pin(api.create(&**claim)).await.map(drop),
-            Self::DeleteClaim(claim) => Box::pin(api.delete(&**claim, claim.resource_version())).await,
+            Self::DeleteClaim(claim) => Box::pin(api.delete_claim(claim)).await,
             Self::CreatePod(pod) => Box::pin(api.create(&**pod)).await.map(drop),
             Self::DeletePod(pod) => Box::pin(api.delete(&**pod, None)).await,
         }

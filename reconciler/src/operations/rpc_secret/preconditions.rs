@@ -56,7 +56,7 @@ fn needs_old_secret(key: &GarageKey) -> bool {
     } else {
         // It has not looked for its key yet.
         condition(conditions, ConditionType::Ready)
-            .is_none_or(|it| it.reason == AccessReason::ClusterNotReady.as_str())
+            .is_none_or(|it| it.status == "Unknown" || it.reason == AccessReason::ClusterNotReady.as_str())
     }
 }
 

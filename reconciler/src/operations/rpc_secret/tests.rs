@@ -185,6 +185,7 @@ fn it_does_not_begin_beside_a_foreign_node_or_without_the_keys() {
 #[case::of_another_site("site-b", json!({}), json!({"accessKeyId": "GK1"}), None, true)]
 #[case::imported("site-a", json!({"importKey": {"secretRef": {"name": "s"}}}), json!({}), None, true)]
 #[case::just_restored("site-a", json!({}), json!({}), None, false)]
+#[case::unseen("site-a", json!({}), json!({}), Some(("Ready", "Unknown", "Pending")), false)]
 #[case::never_granted("site-a", json!({}), json!({}), Some(("Ready", "False", "ReconcileFailed")), true)]
 #[case::unreadable("site-a", json!({"bucketPermissions": 3}), json!({}), None, false)]
 fn every_derived_key_must_be_recoverable(

@@ -121,7 +121,19 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     let newest = member.pod.and_then(image::started).max(record.newest_version());
     let as_field = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
     status.extend(newest.clone().map(as_field));
-    let Some(core) = core else { return status };
+    let Some(core) = core else {
+        // N164: with its generation and no condition, a new GarageNode would count as ready.
+        if record.value["status"]["conditions"].is_null() {
+            let why = "no member of the site has answered yet; see Ready of its GarageCluster".to_owned();
+            set_ready(
+                &mut status,
+                record,
+                &Condition::no(NodeReadyReason::NodeDisconnected, why).written(),
+                now,
+            );
+        }
+        return status;
+    };
     let (stored, snapshots) =
         (&record.value["status"]["snapshots"], json!(snapshot_status::observe(member, input.observation)));
     if *stored != snapshots {
@@ -169,16 +181,20 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
         }
     }
     let ready = readiness(member, connected, role.is_some()).written();
+    set_ready(&mut status, record, &ready, now);
+    status
+}
+
+fn set_ready(status: &mut Map<String, Value>, record: &Record, ready: &Condition, now: Timestamp) {
     status.insert("phase".into(), if ready.is_true() { "Ready" } else { "Pending" }.into());
     let conditions = merge_conditions(
         &record.value["status"]["conditions"],
-        &[(ConditionType::Ready.as_str(), &ready)],
+        &[(ConditionType::Ready.as_str(), ready)],
         &[],
         record.value["metadata"]["generation"].as_i64(),
         now,
     );
     status.insert("conditions".into(), conditions);
-    status
 }
 
 fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition<NodeReadyReason> {

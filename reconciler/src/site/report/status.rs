@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use holdfast_crds::reports::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
+use holdfast_crds::text::list;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
@@ -111,9 +112,14 @@ pub(crate) fn fill(
         part.conditions.push((ConditionType::QuorumAtRisk, condition.written()));
     }
     let is_ready = if condition.reason != PoolsReason::Converged {
-        Condition::no(ReadyReason::NodeLocalPoolsNotReady, "see NodeLocalPoolsReady".to_owned())
+        Condition::no(ReadyReason::NodeLocalPoolsNotReady, condition.message.clone())
     } else if ready < count {
-        Condition::no(ReadyReason::NotAllReplicasReady, "not every member's Pod is ready".to_owned())
+        let unready = members.all.values().filter(|member| !member.pod.is_some_and(is_ready));
+        let names = list::separated(unready.map(|member| member.name.to_string()), 5, ", ");
+        Condition::no(
+            ReadyReason::NotAllReplicasReady,
+            format!("the Pods of these members are not ready: {names}"),
+        )
     } else {
         Condition::yes(ReadyReason::ClusterReady, "every member is ready".to_owned())
     };

@@ -1,5 +1,6 @@
 //! The Kubernetes objects that all members share: Secrets, Services, disruption budgets and the ServiceMonitor.
 
+pub(crate) mod admin_token;
 pub mod clients;
 pub mod eviction;
 pub(crate) mod foreign_service;

@@ -113,7 +113,8 @@ fn has_config_name(object: &impl Resource) -> bool {
 fn is_generated(site: &Site, secret: &Secret) -> bool {
     let (name, sources) = (secret.name_any(), &site.secrets);
     let mut named = [&sources.rpc, &sources.admin_token, &sources.metrics_token].into_iter().flatten();
-    let is_copy = [site.id.rpc_secret(), site.id.rpc_secret_snapshot()].contains(&name)
+    let is_copy = [site.id.rpc_secret(), site.id.rpc_secret_snapshot(), site.id.generated_admin_token()]
+        .contains(&name)
         || secret.labels().contains_key(label::STATIC_CREDENTIALS_SNAPSHOT)
         || has_config_name(secret);
     is_copy && named.all(|source| source.name != name)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use holdfast_crds::names::ClusterId;
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
 use crate::act::{Kind, Object};
@@ -37,4 +38,15 @@ pub(super) fn secret_object(
             "stringData": data,
         }),
     )
+}
+
+/// Why a generated Secret is not used: an earlier GarageCluster owns it, so Kubernetes is about to delete it.
+pub(super) fn of_deleted_cluster(id: &ClusterId, secret: &Secret) -> Option<String> {
+    secret.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid != id.uid).then(|| {
+        format!(
+            "Secret {} belongs to a deleted GarageCluster of the same name; the operator continues when Kubernetes has removed the \
+             Secret or that owner",
+            secret.name_any()
+        )
+    })
 }

@@ -11,8 +11,9 @@ use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label}
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::{Map, Value, json};
 
+use super::admin_token;
 use super::rpc::{self, Rpc};
-use super::secret_data::{secret_object, value};
+use super::secret_data::{of_deleted_cluster, secret_object, value};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Pool, SecretKey, Site};
@@ -58,9 +59,9 @@ pub fn shared_config(site: &Site, ready: &Ready) -> Object {
 /// that can only be known then.
 pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
     let secrets = &site.secrets;
-    let mut all = BTreeSet::from([rpc::name(site)]);
+    let mut all = BTreeSet::from([rpc::name(site), admin_token::source(site).name]);
     all.extend(
-        [&secrets.rpc, &secrets.admin_token, &secrets.metrics_token]
+        [&secrets.rpc, &secrets.metrics_token]
             .into_iter()
             .flatten()
             .chain(secrets.consul.values())
@@ -140,11 +141,8 @@ pub fn plan(
         };
     };
     let fingerprint = rpc.fingerprint();
-    if recorded.is_none() && is_of_another(&site.id, rpc.secret) {
-        return Plan::Refused(format!(
-            "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator continues when \
-             Kubernetes has removed the Secret or that owner"
-        ));
+    if let Some(why) = of_deleted_cluster(&site.id, rpc.secret).filter(|_| recorded.is_none()) {
+        return Plan::Refused(why);
     }
     let is_recorded = recorded == Some(&fingerprint);
     if !is_recorded {
@@ -251,18 +249,12 @@ fn sources(id: &ClusterId, values: &[Credential<'_>], stored: Option<&String>) -
     stored.filter(|stored| **stored == list.join(",")).cloned().unwrap_or_else(|| json!(sorted).to_string())
 }
 
-/// Whether a Secret is owned by another object than this cluster, which is gone if it had the same name.
-fn is_of_another(id: &ClusterId, secret: &Secret) -> bool {
-    let mut owners = secret.metadata.owner_references.iter().flatten();
-    owners.any(|owner| owner.controller == Some(true) && owner.uid != id.uid)
-}
-
 /// Key of a copied credential, its volume, directory, file, mode and environment variable.
 type Copied = (&'static str, &'static str, &'static str, &'static str, u32, Option<&'static str>);
 
 struct Credential<'a> {
     key: &'static str,
-    source: &'a SecretKey,
+    source: SecretKey,
     bytes: &'a [u8],
 }
 
@@ -271,10 +263,7 @@ fn credential_values<'a>(
     site: &'a Site,
     secrets: &'a BTreeMap<String, Arc<Secret>>,
 ) -> Result<Vec<Credential<'a>>, String> {
-    let Some(admin) = &site.secrets.admin_token else {
-        return Err("spec.admin.adminTokenSecretRef is required with node-local pools: create a Secret with the token and name it there".to_owned(),
-        );
-    };
+    let admin = &admin_token::source(site);
     let mut wanted = vec![("admin-token", admin)];
     wanted.extend(site.secrets.metrics_token.as_ref().map(|source| ("metrics-token", source)));
     wanted.extend(site.secrets.consul.iter().map(|(key, source)| (*key, source)));
@@ -303,7 +292,7 @@ fn credential_values<'a>(
                 source.key, source.name
             ));
         }
-        values.push(Credential { key, source, bytes });
+        values.push(Credential { key, source: source.clone(), bytes });
     }
     Ok(values)
 }

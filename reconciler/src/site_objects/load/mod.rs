@@ -80,6 +80,13 @@ pub async fn load(
             view.unread = Some(why);
             return view;
         }
+        if objects::claims_without_volumes(&view).next().is_some() {
+            // They only add an explanation. A claim without a volume is reported anyway.
+            match api_read::within(Api::all(client.clone()).list(&ListParams::default().match_any())).await {
+                Ok(all) => view.refused_pods.extend(objects::released_volumes(&view, &all.items)),
+                Err(cause) => tracing::warn!(%cause, "the released PersistentVolumes could not be listed"),
+            }
+        }
         if !objects::unattended_claims(&view).is_empty() {
             // The cache has only the site's own Pods.
             let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);

@@ -290,7 +290,7 @@ async fn delete_claim(
             )));
         }
     }
-    api.delete(claim, claim.resource_version()).await?;
+    api.delete_claim(claim).await?;
     await_deletion(api, claim).await
 }
 

@@ -1,6 +1,7 @@
 //! H30 and H31: whether a member's claims may be replaced, and the steps for each claim. Pure functions.
 
 use holdfast_crds::ids::{MemberName, Quoted};
+use holdfast_crds::names::label::PROTECTED_BY;
 use holdfast_crds::operations::replace_disk::is_storage;
 use holdfast_crds::reports::conditions::OutOfServiceReason;
 use holdfast_crds::reports::status::{ServicePhase, Time};
@@ -193,12 +194,17 @@ fn successor(old: &PersistentVolumeClaim) -> PersistentVolumeClaim {
     // Kubernetes records the binding, the selected Node and the provisioner in these.
     annotations
         .retain(|key, _| !key.split_once('/').is_some_and(|(prefix, _)| prefix.ends_with("kubernetes.io")));
+    // It is protected once the member has started on it.
+    let mut labels = old.metadata.labels.clone();
+    if let Some(labels) = &mut labels {
+        labels.remove(PROTECTED_BY);
+    }
     let spec = old.spec.clone().unwrap_or_default();
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: old.metadata.name.clone(),
             namespace: old.metadata.namespace.clone(),
-            labels: old.metadata.labels.clone(),
+            labels,
             annotations: Some(annotations),
             ..ObjectMeta::default()
         },

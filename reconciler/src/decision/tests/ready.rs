@@ -1,0 +1,53 @@
+//! `Ready` is what Flux and Helm read.
+
+use holdfast_crds::reports::conditions::ConditionType::Ready;
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use super::single::scene;
+use super::{expect, patch};
+use crate::act::Kind;
+use crate::testing::sim::pools::{NAME, World, id};
+
+#[rstest]
+#[case(json!({"admin": {"adminTokenSecretRef": {"name": "typo"}}}), "Secret typo does not exist")]
+#[case(json!({"blocks": {"compressionLevel": "high"}}), "compressionLevel")]
+fn ready_names_the_cause(#[case] spec: Value, #[case] cause: &str) {
+    let mut world = World::settled(true);
+    patch(&mut world, &json!({"spec": spec}));
+    expect(&world.decide(&scene(&world)), Ready, "NodeLocalPoolsNotReady", cause);
+}
+
+#[rstest]
+#[case(json!({"blocks": {"compressionLevel": "high"}}), "compressionLevel")]
+#[case(json!({"maintenance": {"suspended": true}}), "suspended")]
+#[case(json!({"storage": {"replicas": 0}}), "no member")]
+fn a_new_site_that_cannot_start_is_seen_and_not_ready(#[case] spec: Value, #[case] cause: &str) {
+    let mut world = World::on_claims(&["kn-1"]);
+    patch(&mut world, &json!({"spec": spec, "status": {"observedGeneration": -1}}));
+    expect(&world.decide_and_store(&scene(&world)), Ready, "NodeLocalPoolsNotReady", cause);
+    let stored = world.get(Kind::GarageCluster, NAME).unwrap();
+    assert_eq!(stored["status"]["observedGeneration"], stored["metadata"]["generation"]);
+}
+
+#[test]
+fn a_garage_node_is_not_ready_before_garage_has_answered() {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+    world.remove(Kind::Secret, "site-a-admin");
+    world.settle();
+    let ready = &world.of(Kind::GarageNode)[0]["status"]["conditions"][0];
+    assert_eq!([&ready["type"], &ready["status"]], ["Ready", "False"]);
+}
+
+#[test]
+fn the_default_status_does_not_make_a_request_of_a_new_site_count() {
+    let mut world = World::on_claims(&["kn-1"]);
+    let request =
+        json!({"garage.rajsingh.info/replace-disk-request": format!("site-a-storage-0/{}", id(0x11))});
+    patch(&mut world, &json!({"metadata": {"annotations": request}, "status": {"observedGeneration": -1}}));
+    for _ in 0..2 {
+        let cluster = world.kubernetes().cluster;
+        assert!(cluster.disk_request().unwrap().is_ok() && cluster.new_disk_request().is_none());
+        world.decide_and_store(&scene(&world));
+    }
+}
