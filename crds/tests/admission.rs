@@ -108,6 +108,7 @@ fn every_message_is_short_names_its_rule_and_stays_on_one_line() {
         );
         let start = format!("{} ({})", refusal.rule, refusal.rule.words());
         assert!(message.starts_with(&start), "{}: {message}", case.name);
+        assert!(!message.contains("segment"), "{}: {message}", case.name);
         assert!(!message.ends_with('…'), "{}: cut: {message}", case.name);
     }
 }

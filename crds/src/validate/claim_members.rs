@@ -2,6 +2,7 @@
 
 use super::about::{Refused, declared};
 use super::edit::Edit;
+use super::form::Form;
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule};
 use crate::ids::{MemberName, Quoted};
@@ -30,9 +31,10 @@ pub(super) fn form_fits(
     Err(edit.about().refuse(
         Rule::V1,
         format_args!(
-            "{}: {} is not a member on claims, and the spec declares none; write pool/kubernetes-node in its place",
+            "{}: {} is not a member on claims, and the spec declares none; {}",
             edit.key,
-            Quoted(name)
+            Quoted(name),
+            Form::of(cluster, edit, lookup).advice()
         ),
     ))
 }

@@ -2,6 +2,7 @@
 
 use super::about::{Findings, Refused, Warning};
 use super::edit::Edit;
+use super::form::Form;
 use super::members::{exact_identity, known_member, may_be_deleted_member, who_may};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
@@ -106,7 +107,7 @@ fn requests(
     edits: &Edits<'_>,
     lookup: &Lookup,
 ) -> Findings {
-    syntax(edits)?;
+    syntax(new, edits, lookup)?;
     let hold = edits.hold.set().map(|v| parse::<HoldRequest>(edits.hold, v).map(|r| r.0)).transpose()?;
     let acknowledged =
         edits.acknowledge.set().map(|v| parse::<Acknowledgement>(edits.acknowledge, v)).transpose()?;
@@ -208,14 +209,15 @@ fn parse<T: std::str::FromStr<Err = InvalidRequest>>(edit: Edit<'_>, value: &str
     value.parse().map_err(|e| malformed(edit, &e))
 }
 
-fn malformed(edit: Edit<'_>, error: &InvalidRequest) -> Refused {
+fn malformed(edit: Edit<'_>, error: &dyn std::fmt::Display) -> Refused {
     edit.about().refuse(Rule::V1, format_args!("{}: {error}", edit.key))
 }
 
 /// V1.
-fn syntax(edits: &Edits<'_>) -> Result<(), Refused> {
+fn syntax(new: &ClusterView<'_>, edits: &Edits<'_>, lookup: &Lookup) -> Result<(), Refused> {
     edits.set().try_for_each(|(spec, edit, value)| {
-        spec.check.map_or(Ok(()), |check| check(value).map_err(|error| malformed(edit, &error)))
+        let checked = spec.check.map_or(Ok(()), |check| check(value));
+        checked.map_err(|error| malformed(edit, &Form::of(new, edit, lookup).explain(&error)))
     })
 }
 

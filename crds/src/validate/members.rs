@@ -2,9 +2,11 @@
 
 use super::about::{Refused, declared};
 use super::edit::Edit;
+use super::form::Form;
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule, claim_members};
 use crate::ids::{MemberName, MemberRef, Quoted};
+use crate::names::annotation::cluster::REPLACE_DISK_REQUEST;
 use crate::operations::requests::ReplaceRequest;
 
 /// V8, for a hold or a replacement. A federated site may have one once every site takes part.
@@ -63,17 +65,21 @@ pub(super) fn known_member<'l>(
     };
     let shown = Quoted(edit.new.unwrap_or_default());
     if !new.pools.iter().any(|p| p == pool) {
+        let advice = if new.pools.is_empty() && new.declares_claims() {
+            format!("the members are on claims, so {}", Form::of(new, edit, lookup).advice()).into()
+        } else {
+            declared(
+                new.pools.iter().map(|p| &**p),
+                "use one of the declared pools:",
+                "no pool is declared, so declare it first",
+            )
+        };
         return Err(edit.about().refuse(
             Rule::V4,
             format_args!(
-                "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {}",
+                "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {advice}",
                 edit.key,
                 Quoted(pool),
-                declared(
-                    new.pools.iter().map(|p| &**p),
-                    "use one of the declared pools:",
-                    "no pool is declared, so declare it first"
-                ),
             ),
         ));
     }
@@ -153,9 +159,13 @@ pub(super) fn exact_identity(
             short(pin),
         )),
         (Some(id), _) => refuse(format_args!(
-            "the current identity is {}. If this is an old request, remove it from the manifest. Only if that identity's disk \
-             was wiped, use \"{}/{}\"",
+            "the current identity is {}. If this is an old request, remove it from the manifest. {}, use \"{}/{}\"",
             short(id),
+            if edit.key == REPLACE_DISK_REQUEST {
+                "To replace the disks that the member has now"
+            } else {
+                "Only if that identity's disk was wiped"
+            },
             request.pair,
             if id.len() == 64 { id } else { "ID" },
         )),

@@ -18,6 +18,7 @@ mod disks;
 mod edit;
 mod factor;
 mod flux;
+mod form;
 mod group;
 mod image;
 mod members;

@@ -36,7 +36,7 @@ pub enum InvalidRequest {
         place: &'static str,
     },
     /// Not the right number of segments, or an empty one.
-    #[error("{} has {found} segments{}, not {expected}: write {form}", Quoted(.value), if *.empty { " (one is empty)" } else { "" })]
+    #[error("{} does not have the right form: write {form}", Quoted(.value))]
     Segments {
         /// The value as written.
         value: String,
@@ -326,10 +326,10 @@ mod tests {
 
     #[test]
     fn segments_are_counted_and_none_is_empty() {
-        assert_eq!(hold("Fast"), format!(r#""Fast" has 1 segments, not 2: write {HOLD_FORM}"#));
-        assert!(hold("fast/kn-1/0f").contains("3 segments"));
-        assert!(hold("/kn-1").contains("one is empty"));
-        assert!(hold("fast/").contains("one is empty"));
+        assert_eq!(hold("Fast"), format!(r#""Fast" does not have the right form: write {HOLD_FORM}"#));
+        for value in ["fast/kn-1/0f", "/kn-1", "fast/"] {
+            assert!(hold(value).contains("does not have the right form"), "{value}");
+        }
         assert!(matches!(
             "fast/kn-1".parse::<ReplaceRequest>(),
             Err(InvalidRequest::Segments { found: 2, .. })
@@ -376,7 +376,7 @@ mod tests {
         for (bad, why) in [
             (String::new(), "the value is empty"),
             (format!("{id}\n"), "has a newline after it"),
-            (format!("fast/kn-1/{id}"), "has 3 segments, not 1"),
+            (format!("fast/kn-1/{id}"), "write the member's 64-hex-id"),
             ("kn-1".to_owned(), "64 hexadecimal characters"),
         ] {
             let text = bad.parse::<Acknowledgement>().unwrap_err().to_string();
