@@ -383,3 +383,23 @@ fn columns_are_read_from_fields_that_the_schema_describes() {
         }
     }
 }
+
+#[test]
+fn columns_show_the_operation_and_nothing_twice_or_misnamed() {
+    let path = |kind: &str, version: &str, name: &str| {
+        let crd = crds().into_iter().find(|it| it["spec"]["names"]["kind"] == kind).unwrap();
+        let version = crd["spec"]["versions"].as_array().unwrap().iter().find(|it| it["name"] == version);
+        let mut columns = version.unwrap()["additionalPrinterColumns"].as_array().unwrap().iter();
+        columns.find(|it| it["name"] == name).map(|it| it["jsonPath"].as_str().unwrap().to_owned())
+    };
+    let mut wrong = vec![
+        ("GarageCluster", "v1beta1", "Operation", Some(".status.operation")),
+        ("GarageCluster", "v1beta2", "Operation", Some(".status.operation")),
+        ("GarageCluster", "v1beta2", "Total", Some(".status.health.storageNodes")),
+        ("GarageCluster", "v1beta2", "Reason", None),
+        ("GarageCluster", "v1beta2", "Diagnosis", None),
+        ("GarageKey", "v1beta1", "KeyID", None),
+    ];
+    wrong.retain(|(kind, version, name, expected)| path(kind, version, name).as_deref() != *expected);
+    assert_eq!(wrong, []);
+}

@@ -87,8 +87,10 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
         column("Replicated", "string", &replicated("status")),
         column("Scope", "string", ".status.redundancy.scope"),
         column("Verified", "integer", ".status.redundancy.storageNodes.verified"),
-        column("Total", "integer", ".status.redundancy.storageNodes.total"),
+        // The proof's own total leaves out a member that is held.
+        column("Total", "integer", ".status.health.storageNodes"),
     ];
+    let operation = column("Operation", "string", ".status.operation");
     let v1beta1_columns = [
         &[
             column("Replicas", "integer", ".spec.replicas"),
@@ -97,7 +99,7 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
             column("Phase", "string", ".status.phase"),
         ],
         redundancy.as_slice(),
-        &[disruptable.clone(), age()],
+        &[disruptable.clone(), operation.clone(), age()],
     ]
     .concat();
     let v1beta2_columns = [
@@ -111,13 +113,14 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
         redundancy.as_slice(),
         &[
             disruptable,
+            operation,
             wide(column(
                 "RolledOut",
                 "string",
                 ".status.conditions[?(@.type==\"StorageRolloutReady\")].status",
             )),
-            wide(column("Reason", "string", &replicated("reason"))),
-            wide(column("Diagnosis", "string", ".status.layoutDiagnosis")),
+            wide(column("Proof", "string", &replicated("reason"))),
+            wide(condition_column("Message", "Ready", "message")),
             age(),
         ],
     ]
@@ -224,7 +227,6 @@ pub fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
 pub fn garage_key() -> Result<CustomResourceDefinition, CrdError> {
     let columns = [
         column("Cluster", "string", ".spec.clusterRef.name"),
-        column("KeyID", "string", ".status.keyId"),
         column("AccessKeyID", "string", ".status.accessKeyId"),
         column("Phase", "string", ".status.phase"),
         column("ClusterWide", "boolean", ".status.clusterWide"),
@@ -322,9 +324,10 @@ fn never(mut schema: Value) -> Value {
     schema
 }
 
-/// Status fields of a GarageCluster that this operator neither writes nor reads.
+/// Status fields of a GarageCluster that this operator does not read. It writes only `operation`, for its column.
 fn cluster_status_extras() -> Value {
     json!({
+        "operation": { "type": "string", "description": "The open operations, separated by commas. For display only." },
         "nodes": never(json!({ "type": "array", "items": any() })),
         "activeRepairs": never(json!({ "type": "array", "items": any() })),
         "workers": never(any()),

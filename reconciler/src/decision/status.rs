@@ -13,8 +13,8 @@ use super::disk::DiskPlan;
 use super::gateways::GatewayPlan;
 use super::{Input, Plans};
 use crate::node_names::Places;
-use crate::operations::federation;
 use crate::operations::maintenance::hold::HOW_TO_RELEASE;
+use crate::operations::{conflicts, federation};
 use crate::site::report::status::ClusterPart;
 use crate::site::report::unsupported;
 use crate::status::Parts;
@@ -52,6 +52,9 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, places: &Places) -> Res
             input.settings.manage.then(|| unsupported::condition(input.stored, is_dormant, nodes));
         parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
     }
+    if input.guards.still_pruned(input.now).is_none() {
+        operation(input, &mut parts);
+    }
     Ok(parts)
 }
 
@@ -76,6 +79,17 @@ fn ready_without_a_plan(input: &Input<'_>, plans: &Plans, parts: &mut Parts) {
     if !was_planned {
         parts.records.insert("observedGeneration", cluster.metadata.generation.map(Value::from));
     }
+}
+
+/// `status.operation`, which only `kubectl get` reads: a column cannot derive it from the records.
+fn operation(input: &Input<'_>, parts: &mut Parts) {
+    let Some(next) = parts.applied_to(input.cluster(), &input.stored["status"], input.now) else { return };
+    let open = conflicts::activities(&next, input.view());
+    let mut words: Vec<&str> =
+        open.iter().filter(|it| it.parent.is_none()).map(|it| it.kind.word()).collect();
+    words.sort_unstable();
+    words.dedup();
+    parts.records.insert("operation", (!words.is_empty()).then(|| words.join(",").into()));
 }
 
 fn records(plans: &Plans, parts: &mut Parts) -> Result<(), String> {

@@ -43,11 +43,14 @@ spec:
     - jsonPath: '.status.redundancy.storageNodes.verified'
       name: Verified
       type: integer
-    - jsonPath: '.status.redundancy.storageNodes.total'
+    - jsonPath: '.status.health.storageNodes'
       name: Total
       type: integer
     - jsonPath: '.status.conditions[?(@.type=="DisruptionAllowed")].status'
       name: Disruptable
+      type: string
+    - jsonPath: '.status.operation'
+      name: Operation
       type: string
     - jsonPath: '.metadata.creationTimestamp'
       name: Age
@@ -2572,6 +2575,8 @@ spec:
               observedGeneration:
                 format: int64
                 type: integer
+              operation:
+                type: string
               phase:
                 type: string
               readyReplicas:
@@ -3183,22 +3188,25 @@ spec:
     - jsonPath: '.status.redundancy.storageNodes.verified'
       name: Verified
       type: integer
-    - jsonPath: '.status.redundancy.storageNodes.total'
+    - jsonPath: '.status.health.storageNodes'
       name: Total
       type: integer
     - jsonPath: '.status.conditions[?(@.type=="DisruptionAllowed")].status'
       name: Disruptable
+      type: string
+    - jsonPath: '.status.operation'
+      name: Operation
       type: string
     - jsonPath: '.status.conditions[?(@.type=="StorageRolloutReady")].status'
       name: RolledOut
       priority: 1
       type: string
     - jsonPath: '.status.conditions[?(@.type=="FullyReplicated")].reason'
-      name: Reason
+      name: Proof
       priority: 1
       type: string
-    - jsonPath: '.status.layoutDiagnosis'
-      name: Diagnosis
+    - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
+      name: Message
       priority: 1
       type: string
     - jsonPath: '.metadata.creationTimestamp'
@@ -8236,6 +8244,9 @@ spec:
                 description: The generation that this status describes.
                 format: int64
                 type: integer
+              operation:
+                description: The open operations, separated by commas. For display only.
+                type: string
               phase:
                 description: '`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.'
                 type: string

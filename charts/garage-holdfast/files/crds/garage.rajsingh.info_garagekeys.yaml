@@ -25,9 +25,6 @@ spec:
     - jsonPath: '.spec.clusterRef.name'
       name: Cluster
       type: string
-    - jsonPath: '.status.keyId'
-      name: KeyID
-      type: string
     - jsonPath: '.status.accessKeyId'
       name: AccessKeyID
       type: string

@@ -70,6 +70,14 @@ fn only_an_operation_needs_a_further_read() {
 }
 
 #[test]
+fn the_status_names_an_operation_only_while_it_is_open() {
+    let named = |mut world: World| world.reconcile(&scene(&world)).status.records.remove("operation");
+    assert_eq!(named(requested(CHANGE_RPC_SECRET, "one")), Some(Some(json!("change-rpc-secret"))));
+    assert_eq!(named(requested(OUT_OF_SERVICE, MEMBER)), Some(Some(json!("hold"))));
+    assert_eq!(named(caught_up()), Some(None));
+}
+
+#[test]
 fn nothing_may_go_down_from_the_reconcile_in_which_an_operation_begins() {
     let mut world = requested(CHANGE_RPC_SECRET, "one");
     let decision = world.reconcile(&scene(&world));
