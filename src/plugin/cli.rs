@@ -91,9 +91,10 @@ pub struct WaitFlags {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show a site's phase, the progress of each node, its conditions and the next step
+    /// Show whether clients are served, whether the data is verified, what is running, and the next step
     #[command(after_help = "Examples:
   kubectl holdfast status -n objects site-a
+  kubectl holdfast status -n objects site-a --view long
   kubectl holdfast status -A -o json")]
     Status {
         /// Name of the GarageCluster [default: all in the namespace]
@@ -101,6 +102,9 @@ pub enum Command {
         /// Output format [default: a table]
         #[arg(short = 'o', long, value_enum)]
         output: Option<Output>,
+        /// How much to show [default: short on a terminal, otherwise long]
+        #[arg(long, value_enum, conflicts_with = "output")]
+        view: Option<View>,
         /// Where the operator is.
         #[command(flatten)]
         operator: Operator,
@@ -239,7 +243,7 @@ pub enum Command {
     },
     /// Give a held member new PersistentVolumeClaims, and keep its old volumes
     ///
-    /// Sets the reclaim policy of the old PersistentVolumes to Retain, then deletes their claims. `status` says when the volumes may be
+    /// Sets the reclaim policy of the old PersistentVolumes to Retain, then deletes their claims. `status --view long` says when the volumes may be
     /// deleted. If the command is interrupted, run it again.
     #[command(after_help = "Examples:
   # New metadata and data claims, which may bind on another Node
@@ -433,6 +437,15 @@ pub enum Output {
     Json,
     /// The same as YAML
     Yaml,
+}
+
+/// `status --view`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum View {
+    /// One screen: the answers, the members and one next step
+    Short,
+    /// Every table and every condition
+    Long,
 }
 
 /// `wait --for`.

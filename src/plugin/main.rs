@@ -17,11 +17,13 @@ mod explain;
 mod fixtures;
 mod freshness;
 mod generate;
+mod help;
 mod helper_pod;
 mod migrate;
 mod operands;
 mod operations;
 mod operator;
+mod overview;
 #[path = "../proxy.rs"]
 mod proxy;
 mod refill;
@@ -32,10 +34,10 @@ mod table;
 mod verdict;
 mod wait;
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::FromArgMatches as _;
 use holdfast_reconciler::site_requests;
 use holdfast_terminal::{code, style};
 
@@ -104,7 +106,8 @@ fn main() -> ExitCode {
     if std::path::Path::new(&name).file_stem().is_some_and(|name| name == generate::COMPLETER) {
         return end(print(&generate::proposals(&words.collect::<Vec<_>>())));
     }
-    end(run(cli::Cli::parse()))
+    let parsed = cli::Cli::from_arg_matches(&help::command().get_matches());
+    end(run(parsed.unwrap_or_else(|error| error.exit())))
 }
 
 fn end(result: Result<(), Failure>) -> ExitCode {
@@ -146,21 +149,20 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     }
     let api = cluster::Cluster::connect(target).await?;
     match command {
-        Command::Status { cluster, output, operator } => {
+        Command::Status { cluster, output, view, operator } => {
             let mut sites = api.sites(cluster.as_deref(), target.all_namespaces).await?;
             Box::pin(freshness::Checker::new(&api, operator.lease).annotate(&mut sites)).await;
             api.add_kept_volumes(&mut sites).await;
-            // The summary of several sites shows no buckets.
-            let is_detailed = output.is_some() || sites.len() == 1;
-            let buckets = if is_detailed { Box::pin(api.buckets_of(&sites)).await } else { Vec::new() };
-            print(&table::show(
-                &sites,
-                &buckets,
-                output,
-                cluster.is_some(),
-                style::Style::of_stdout(),
-                jiff::Timestamp::now(),
-            )?)
+            let is_short = output.is_none()
+                && view.map_or_else(|| std::io::stdout().is_terminal(), |view| view == cli::View::Short);
+            // The long form of several sites shows no buckets.
+            let has_buckets = is_short || output.is_some() || sites.len() == 1;
+            let buckets = if has_buckets { Box::pin(api.buckets_of(&sites)).await } else { Vec::new() };
+            let (style, now) = (style::Style::of_stdout(), jiff::Timestamp::now());
+            if is_short {
+                return print(&overview::show(&sites, &buckets, style, now));
+            }
+            print(&table::show(&sites, &buckets, output, cluster.is_some(), style, now)?)
         }
         Command::Wait { cluster, goal, timeout, keep_waiting, operator, trust_status } => {
             let checker = (!trust_status).then(|| freshness::Checker::new(&api, operator.lease));

@@ -153,6 +153,18 @@ pub struct Condition {
     /// For the colour.
     #[serde(skip)]
     pub weight: Option<Urgency>,
+    /// The open disk replacement causes it, and `next` says so.
+    #[serde(skip)]
+    pub is_step_of_replacement: bool,
+}
+
+/// The complete report of each site. `buckets` is in the same order, or empty.
+pub fn of_sites(sites: &[Site], buckets: &[Buckets]) -> Vec<Report> {
+    let of_site = |(index, site): (usize, &Site)| Report {
+        buckets: buckets.get(index).cloned(),
+        ..report(&site.cluster, &site.nodes).with(&site.notices).with_volumes(site)
+    };
+    sites.iter().enumerate().map(of_site).collect()
 }
 
 /// Builds the report of one cluster; `nodes` may hold those of others.
@@ -193,8 +205,9 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     if let Some(replacement) = &disk_replacement {
         for c in &mut conditions {
             if STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str()) {
+                c.is_step_of_replacement = true;
                 c.next = Some(format!(
-                    "Take no single step: the disk replacement takes them, and DiskReplaced says what it is waiting for. To follow or resume it, run `{}`.",
+                    "The disk replacement handles this, and DiskReplaced says what it is waiting for. To follow or resume it, run `{}`.",
                     replacement.resume
                 ));
             } else if c.kind == ConditionType::DisruptionAllowed.as_str() && c.status == "False" {
@@ -297,6 +310,7 @@ impl Report {
             };
             if let Some(next) = next {
                 c.next = Some(next.to_owned());
+                c.is_step_of_replacement = false;
                 c.weight = Some(Urgency::Waiting);
                 c.urgency = c.weight.map(Urgency::word);
             }
@@ -367,6 +381,7 @@ fn condition(
         urgency: weight.map(Urgency::word),
         next: if outdated { Some(OUTDATED.to_owned()) } else { step },
         weight,
+        is_step_of_replacement: false,
     }
 }
 

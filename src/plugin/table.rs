@@ -1,4 +1,4 @@
-//! The output of `status`: a table, JSON or YAML.
+//! The long form of `status`: tables, JSON or YAML.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use crate::Failure;
 use crate::cli::Output;
 use crate::cluster::Site;
-use crate::report::{Condition, Report, report};
+use crate::report::{Condition, Report, of_sites};
 use holdfast_reconciler::site_requests::notice::Notice;
 use holdfast_terminal::nodes::{node_table, or_dash};
 use holdfast_terminal::style::{Cell, Style, columns, span};
@@ -27,11 +27,7 @@ pub fn show(
     style: Style,
     now: Timestamp,
 ) -> Result<String, Failure> {
-    let of_site = |(index, s): (usize, &Site)| Report {
-        buckets: buckets.get(index).cloned(),
-        ..report(&s.cluster, &s.nodes).with(&s.notices).with_volumes(s)
-    };
-    let reports: Vec<Report> = sites.iter().enumerate().map(of_site).collect();
+    let reports = of_sites(sites, buckets);
     match output {
         Some(Output::Json) => serde_json::to_string_pretty(&reports)
             .map(|text| text + "\n")
@@ -203,6 +199,16 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     out
 }
 
+/// The state of a gateway, in its colour.
+pub fn gateway_state(state: State) -> Cell {
+    let urgency = match state {
+        State::Serving => Urgency::Good,
+        State::Behind | State::Incompatible => Urgency::Act,
+        _ => Urgency::Waiting,
+    };
+    Cell(format!("{state:?}"), Some(urgency))
+}
+
 /// The state of each gateway.
 fn gateways(r: &Report, style: Style, now: Timestamp) -> String {
     if r.gateways.is_empty() {
@@ -210,15 +216,10 @@ fn gateways(r: &Report, style: Style, now: Timestamp) -> String {
     }
     let mut rows = vec![["GATEWAY", "ID", "STATE", "FOR"].map(Cell::from).to_vec()];
     rows.extend(r.gateways.iter().map(|it| {
-        let urgency = match it.state {
-            State::Serving => Urgency::Good,
-            State::Behind | State::Incompatible => Urgency::Act,
-            _ => Urgency::Waiting,
-        };
         vec![
             it.name.as_str().into(),
             or_dash(it.node_id.map(|id| id.short()).as_deref()),
-            Cell(format!("{:?}", it.state), Some(urgency)),
+            gateway_state(it.state),
             span(now.as_second() - it.since.as_second()).into(),
         ]
     }));
@@ -262,6 +263,7 @@ fn condition_table(conditions: &[&Condition], style: Style, now: Timestamp) -> S
     let mut sorted = conditions.to_vec();
     sorted.sort_by_key(|c| std::cmp::Reverse(c.weight));
     let mut out = String::new();
+    let mut has_named_replacement = false;
     for c in sorted {
         let age = span(now.as_second() - c.since.as_second());
         let _ = writeln!(out, "{}={} {} ({age})", c.kind, c.status, style.paint(c.weight, &c.reason));
@@ -271,7 +273,8 @@ fn condition_table(conditions: &[&Condition], style: Style, now: Timestamp) -> S
         // A hold lasts until an administrator ends it, so it has a next step even when all is well.
         let is_open =
             c.weight != Some(Urgency::Good) || c.kind == ConditionType::NodeLocalOutOfService.as_str();
-        if let (Some(next), true) = (&c.next, is_open) {
+        let is_repeated = c.is_step_of_replacement && std::mem::replace(&mut has_named_replacement, true);
+        if let (Some(next), true) = (&c.next, is_open && !is_repeated) {
             let _ = writeln!(out, "  next: {next}");
         }
     }
@@ -284,6 +287,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::report::report;
     use crate::report::tests::{cluster, id, member, proving};
 
     fn now() -> Timestamp {

@@ -46,8 +46,19 @@ pub fn step(
     let members: Vec<MemberName> = own.filter_map(GarageNode::member).collect();
     let subject = on_record(condition, cluster).or_else(|| named(condition, &members));
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
-    let step = permitted(&super::backend::next_step(entry, meant), entry, Remedies::of(cluster));
+    let step = relevant(&super::backend::next_step(entry, meant), entry, cluster);
+    let step = permitted(&step, entry, Remedies::of(cluster));
     addressed(&step, cluster, subject.as_ref())
+}
+
+/// Before its first layout, a site has no disk to replace and no factor to change. Ends the advice before it turns to those.
+fn relevant(text: &str, entry: &Explanation, cluster: &GarageCluster) -> String {
+    let is_new = entry.condition == ConditionType::NodeLocalPoolsReady
+        && cluster.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"))
+        && cluster.factor_change().is_none();
+    let later = ["holdfast replace-disk", ConditionType::ReplicationFactorRaised.as_str()];
+    let applies = |sentence: &&str| !is_new || !later.iter().any(|words| sentence.contains(words));
+    text.split_inclusive(". ").take_while(applies).collect()
 }
 
 /// Q7: replaces the sentences with a command that this site would refuse.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Pace;
+use holdfast_tests::plugin::Running;
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
@@ -61,7 +62,15 @@ async fn an_earlier_replacement_stays_paused(admin: &Admin, member: &str, identi
     site.wait_reason(bed, CONDITION, "Paused", WITHIN).await?;
     bed.wait_until_idle(site, WITHIN).await?;
     assert_eq!(admin.replacement().await?, record);
-    assert!(admin.run("status", 0).await?.contains("open     replace-disk: Paused"));
+    let on_a_terminal = |flags: &[&str]| {
+        Running::on_a_terminal(bed, &[&["status", "-n", "objects", "site-a"], flags].concat())
+    };
+    let (short, long) = (on_a_terminal(&[])?, on_a_terminal(&["--view", "long"])?);
+    for output in [admin.run("status", 0).await?, long.ends(0).await?] {
+        assert!(output.contains("open     replace-disk: Paused"), "{output}");
+    }
+    let short = short.ends(0).await?;
+    assert!(short.contains("\nClients served:") && short.contains("DiskReplaced=False Paused"), "{short}");
     admin.run("cancel --yes", 0).await?;
     admin.run("cancel --yes", 5).await.map(drop)
 }

@@ -15,6 +15,7 @@ pub use self::activities::Stored;
 pub use self::table::Start;
 pub(crate) use self::table::reference_page;
 use crate::operations::factor::FactorChange;
+use crate::reports::conditions::ConditionType;
 use crate::reports::status::Time;
 
 /// Declares the kinds together with their list, so that none can be left out.
@@ -64,6 +65,25 @@ kinds! {
     RpcSecret => "change-rpc-secret",
     /// Gateways join, leave or restart.
     Gateways => "gateways",
+}
+
+impl Kind {
+    /// The condition that reports on it.
+    pub const fn condition(self) -> ConditionType {
+        match self {
+            Self::Proof => ConditionType::FullyReplicated,
+            Self::ContentProof => ConditionType::ContentVerified,
+            Self::Hold => ConditionType::NodeLocalOutOfService,
+            Self::ReplaceIdentity => ConditionType::NodeLocalIdentityReplaced,
+            Self::ReplaceDisk => ConditionType::DiskReplaced,
+            Self::Rebuild => ConditionType::MembersRebuilt,
+            Self::Removal => ConditionType::MemberRemoved,
+            Self::Rollout => ConditionType::StorageRolloutReady,
+            Self::Factor => ConditionType::ReplicationFactorRaised,
+            Self::RpcSecret => ConditionType::RpcSecretChanged,
+            Self::Gateways => ConditionType::GatewaysReady,
+        }
+    }
 }
 
 /// How far an operation is.

@@ -834,7 +834,7 @@ table! {
     }
     DiskReplaced {
         Completed True Good
-            "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status` says whether the old volumes may be deleted now."
+            "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status --view long` says whether the old volumes may be deleted now."
             "Nothing.";
         KeepOldDisks False Act
             "The disks are replaced, but the site acknowledged writes after one copy, so no proof can find an object that only the old disks have."

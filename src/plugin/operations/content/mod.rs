@@ -40,13 +40,17 @@ pub fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
     all
 }
 
+/// What needs attention on the disks of one of a site's nodes.
+pub fn findings(report: &Report, node: &Disks, now: Time) -> Vec<Finding> {
+    node.findings(&format!("kubectl holdfast verify -n {} {} --content", report.namespace, report.name), now)
+}
+
 /// The disks in `status`: a table, and what needs attention.
 pub fn text(report: &Report, style: Style, now: Timestamp) -> String {
     if report.disks.is_empty() {
         return String::new();
     }
-    let verify = format!("kubectl holdfast verify -n {} {} --content", report.namespace, report.name);
-    let findings = report.disks.iter().flat_map(|node| node.findings(&verify, Time::new(now)));
+    let findings = report.disks.iter().flat_map(|node| findings(report, node, Time::new(now)));
     let line = |finding: Finding| {
         let urgency = if finding.is_fault { Urgency::Act } else { Urgency::Waiting };
         format!("{} {}\n", style.paint(Some(urgency), "warning:"), finding.what)

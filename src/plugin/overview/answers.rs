@@ -1,0 +1,286 @@
+//! Whether clients are served, whether the data is verified, and what is running. Only a current observation gives a "yes".
+
+use holdfast_crds::operations::factor::FactorPhase;
+use holdfast_crds::operations::gateways;
+use holdfast_crds::operations::operation::{Activity, Kind};
+use holdfast_crds::operations::rpc_secret::RpcSecretPhase;
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
+use holdfast_crds::reports::explain::Urgency;
+use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_reconciler::operations::replace_disk::text::DETAIL;
+use holdfast_reconciler::site_requests::notice::{Notice, Reason};
+use holdfast_terminal::style::span;
+
+use crate::cluster::Site;
+use crate::report::{Condition, Report};
+use crate::verdict;
+
+const UNREPORTED: &str = "the operator has not reported this for the current spec";
+
+/// The answer to one question.
+pub(super) struct Answer {
+    pub(super) word: &'static str,
+    pub(super) urgency: Urgency,
+    pub(super) why: String,
+}
+
+fn yes(why: impl Into<String>) -> Answer {
+    Answer { word: "yes", urgency: Urgency::Good, why: why.into() }
+}
+
+fn partly(why: impl Into<String>) -> Answer {
+    Answer { word: "partly", urgency: Urgency::Waiting, why: why.into() }
+}
+
+fn no(why: impl Into<String>) -> Answer {
+    Answer { word: "no", urgency: Urgency::Act, why: why.into() }
+}
+
+fn unknown(why: impl Into<String>) -> Answer {
+    Answer { word: "unknown", urgency: Urgency::Waiting, why: why.into() }
+}
+
+/// Why the status as a whole is no answer.
+#[derive(Clone, Copy)]
+pub(super) struct Doubt {
+    why: &'static str,
+    pub(super) next: &'static str,
+}
+
+fn doubt(site: &Site) -> Option<Doubt> {
+    const AGAIN: &str = "Do not stop a machine or touch a disk. Run this command again shortly; if nothing changes, read `kubectl holdfast logs --operator`.";
+    const RESOLVE: &str = "Do not stop a machine or touch a disk. First resolve what is reported above.";
+    let (cluster, has) = (&site.cluster, |reason| site.notices.iter().any(|it| it.reason == reason));
+    // The operator sets some conditions even for a spec that it refuses, but not `status.observedGeneration`.
+    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
+    let (why, next) = if has(Reason::OperatorNotRunning) {
+        ("no operator is running", "Start the operator. Until then, do not stop a machine or touch a disk.")
+    } else if verdict::barred(site).is_some() {
+        ("the operator cannot maintain this status", RESOLVE)
+    } else if cluster.metadata.deletion_timestamp.is_some() {
+        ("the GarageCluster is being deleted", AGAIN)
+    } else if !conditions.any(|it| it.observed_generation >= cluster.metadata.generation) {
+        ("the operator has not seen the current spec", AGAIN)
+    } else if site.notices.iter().any(Notice::is_stale) {
+        ("the status may be outdated", AGAIN)
+    } else if has(Reason::NotChecked) {
+        ("it cannot be checked that the status is current", RESOLVE)
+    } else {
+        return None;
+    };
+    Some(Doubt { why, next })
+}
+
+/// What is known of one site.
+pub(super) struct Facts<'a> {
+    pub(super) site: &'a Site,
+    pub(super) report: Report,
+    pub(super) doubt: Option<Doubt>,
+    pub(super) now: Time,
+}
+
+impl<'a> Facts<'a> {
+    pub(super) fn new(site: &'a Site, report: Report, now: Time) -> Self {
+        Self { site, report, doubt: doubt(site), now }
+    }
+
+    /// A condition, if it describes the current spec.
+    pub(super) fn current(&self, kind: ConditionType) -> Option<&Condition> {
+        let cluster = &self.site.cluster;
+        verdict::condition(cluster, kind)
+            .filter(|it| it.observed_generation >= cluster.metadata.generation)?;
+        self.report.conditions.iter().find(|it| it.kind == kind.as_str())
+    }
+
+    fn with_reason(&self, kind: ConditionType, reason: &str) -> Option<&Condition> {
+        self.current(kind).filter(|it| it.reason == reason)
+    }
+
+    /// The member that a hold keeps stopped.
+    pub(super) fn held(&self) -> Option<String> {
+        self.report.service.as_ref().filter(|it| it.is_off()).map(NodeLocalService::member)
+    }
+
+    /// Why the quorum and the state of the members are not being updated.
+    pub(super) fn unobserved(&self) -> Option<&str> {
+        let unread = self
+            .with_reason(ConditionType::FullyReplicated, FullyReplicatedReason::NotObserved.as_str())
+            .or_else(|| {
+                self.with_reason(ConditionType::NodeLocalPoolsReady, PoolsReason::NotObserved.as_str())
+            });
+        let suspended = self.site.cluster.spec.is_suspended().then_some("the site is suspended");
+        self.doubt.map(|it| it.why).or(suspended).or(unread.map(|it| it.message.as_str()))
+    }
+
+    /// A member that counts as up, is not under maintenance, and did not answer.
+    fn silent_member(&self) -> Option<Answer> {
+        let serviced =
+            self.report.service.as_ref().filter(|it| it.is_under_way()).map(NodeLocalService::member);
+        let silent =
+            self.report.nodes.iter().filter(|it| it.observed == Some(false) && it.connected != Some(false));
+        let member = silent.filter_map(|it| it.member.as_ref()).find(|it| Some(*it) != serviced.as_ref())?;
+        Some(unknown(format!("{member} did not answer")))
+    }
+
+    pub(super) fn served(&self) -> Answer {
+        if let Some(doubt) = self.doubt {
+            return unknown(doubt.why);
+        }
+        if let Some(answer) = self.downtime().or_else(|| self.unobserved().map(unknown)) {
+            return answer;
+        }
+        let is_remote = self.site.cluster.spec.has_remote_storage();
+        let storage = if is_remote { self.remote_storage() } else { self.own_storage() };
+        let gateways = &self.report.gateways;
+        let has_gateways = !gateways.is_empty() || self.site.cluster.runs_edge_gateways();
+        if !has_gateways || (!is_remote && storage.urgency != Urgency::Good) {
+            return storage;
+        }
+        let serving = gateways.iter().filter(|it| it.state == gateways::State::Serving).count();
+        let why = format!("{}; {serving} of {} gateways serve", storage.why, gateways.len());
+        match self.current(ConditionType::GatewaysReady).filter(|it| it.status != "Unknown") {
+            None => unknown("the gateways are not observed"),
+            Some(_) if serving > 0 => Answer { why, ..storage },
+            Some(_) if is_remote => no("no gateway serves"),
+            Some(_) => partly(why),
+        }
+    }
+
+    /// These operations keep clients out whatever the quorum is.
+    fn downtime(&self) -> Option<Answer> {
+        let cluster = &self.site.cluster;
+        let factor = cluster.factor_change().and_then(|change| match change.phase {
+            phase if phase.is_closed() => Some(no(change.describe())),
+            FactorPhase::Opening | FactorPhase::RollingBack => Some(unknown("all members are restarting")),
+            _ => None,
+        });
+        factor.or_else(|| match cluster.rpc_secret_change()?.phase {
+            RpcSecretPhase::Completed => None,
+            RpcSecretPhase::Restarting => Some(no("all members are restarting with the new RPC secret")),
+            _ => Some(unknown("the RPC secret is being changed, which restarts all members")),
+        })
+    }
+
+    fn remote_storage(&self) -> Answer {
+        match self.current(ConditionType::ManagementHandleReady) {
+            Some(it) if it.status == "True" => yes("the Garage of spec.connectTo has a quorum"),
+            Some(it) => unknown(&it.message),
+            None => unknown("the quorum of the Garage of spec.connectTo is not reported here"),
+        }
+    }
+
+    fn own_storage(&self) -> Answer {
+        match self.current(ConditionType::QuorumAtRisk) {
+            Some(it) if it.status == "False" => {}
+            Some(it) if it.status == "True" => return no(&it.message),
+            Some(it) => return unknown(&it.message),
+            None if self.report.phase.as_deref() == Some("Pending") => {
+                return unknown("the site has no layout yet");
+            }
+            None => return unknown(UNREPORTED),
+        }
+        let counts = self.site.cluster.status.as_ref().and_then(|status| {
+            let health = status.health.as_ref()?;
+            Some((status.ready_replicas?, health.storage_nodes_ok?, health.storage_nodes?))
+        });
+        let Some((ready, up, all)) = counts else { return unknown(UNREPORTED) };
+        let down = self.site.notices.iter().filter(|it| it.reason == Reason::NodeDown).count()
+            + usize::from(self.held().is_some());
+        if ready == 0 {
+            no("no member of this site is ready")
+        } else if self
+            .with_reason(ConditionType::NodeLocalPoolsReady, PoolsReason::MemberFails.as_str())
+            .is_some()
+        {
+            partly("a member returns errors")
+        } else if self.site.notices.iter().any(|it| it.reason == Reason::NodeDown)
+            && i64::try_from(down).is_ok_and(|down| down > all - up)
+        {
+            unknown("a Node is down, and Garage still counts its member as up")
+        } else {
+            self.silent_member().unwrap_or_else(|| yes(format!("{up} of {all} storage nodes are up")))
+        }
+    }
+
+    pub(super) fn verified(&self) -> Answer {
+        if let Some(doubt) = self.doubt {
+            return unknown(doubt.why);
+        }
+        if self.site.cluster.spec.has_remote_storage() {
+            return unknown("it stores no data; ask the site that has the storage");
+        }
+        let Some(proof) = self.current(ConditionType::FullyReplicated) else { return unknown(UNREPORTED) };
+        let not_yet = |why: &str| Answer { urgency: Urgency::Waiting, ..no(why) };
+        // The rest of the message is advice or detail.
+        let cause = proof.message.split("; ").next().unwrap_or_default();
+        match proof.status.as_str() {
+            "True" => self.silent_member().unwrap_or_else(|| self.proven(proof)),
+            "False" if proof.weight == Some(Urgency::Act) => no(cause),
+            "False" if proof.weight == Some(Urgency::Working) => {
+                not_yet(&format!("a proof is running; {cause}"))
+            }
+            "False" => not_yet(cause),
+            _ if proof.reason == FullyReplicatedReason::NotVerified.as_str() => not_yet(cause),
+            _ => unknown(cause),
+        }
+    }
+
+    fn proven(&self, proof: &Condition) -> Answer {
+        let cluster = &self.site.cluster;
+        let at = self.report.proof.as_ref().and_then(|it| it.verified_at).unwrap_or(proof.since);
+        let when = format!("a proof completed {} ago", span(self.now.seconds_since(at)));
+        let running = cluster.status.as_ref().and_then(|it| it.running_config.as_ref());
+        let factor =
+            running.map_or_else(|| cluster.spec.replication_factor().into(), |it| it.replication_factor);
+        let has_others =
+            self.current(ConditionType::FederationVerified).is_some_and(|it| it.status == "True");
+        if proof.reason == FullyReplicatedReason::VerifiedLocal.as_str() && !has_others {
+            partly(format!("{when}, but covers only this site"))
+        } else if factor == 1 {
+            yes(format!("{when}, but factor 1 keeps only one copy"))
+        } else {
+            yes(when)
+        }
+    }
+
+    /// The open operations that are not a step of another.
+    pub(super) fn operations(&self) -> impl Iterator<Item = &Activity> {
+        self.report.operations.iter().filter(|it| it.parent.is_none())
+    }
+
+    /// The condition that reports on an operation, unless it still has the result of an earlier one.
+    pub(super) fn condition_of(&self, operation: &Activity) -> Option<&Condition> {
+        let condition = self.current(operation.kind.condition())?;
+        let is_held = operation.kind == Kind::Hold && condition.status == "True";
+        (is_held || condition.weight != Some(Urgency::Good)).then_some(condition)
+    }
+
+    /// A disk replacement ends its message with the state of its proof, which has a line of its own.
+    fn without_proof<'m>(&self, message: &'m str) -> &'m str {
+        let is_of_proof = |detail: &str| {
+            self.current(ConditionType::FullyReplicated).is_some_and(|it| detail.ends_with(&it.message))
+        };
+        message.split_once(DETAIL).filter(|(_, detail)| is_of_proof(detail)).map_or(message, |(step, _)| step)
+    }
+
+    /// One line for each open operation.
+    pub(super) fn running(&self) -> impl Iterator<Item = String> {
+        self.operations().map(|it| {
+            if self.doubt.is_some() {
+                return format!("unknown; last reported: {}", it.what);
+            }
+            // Any other message is among the concerns, and that of a proof is in the answer above.
+            let progress = self.condition_of(it).filter(|own| {
+                it.kind != Kind::Proof && matches!(own.weight, Some(Urgency::Good | Urgency::Working))
+            });
+            let age =
+                it.progress_at.map(|at| format!(" (last progress {} ago)", span(self.now.seconds_since(at))));
+            format!(
+                "{}: {}{}",
+                it.kind.word(),
+                progress.map_or(it.what.as_str(), |own| self.without_proof(&own.message)),
+                age.unwrap_or_default()
+            )
+        })
+    }
+}
