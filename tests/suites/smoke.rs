@@ -9,6 +9,7 @@ use std::time::Duration;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims;
+use holdfast_tests::error::Error;
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
 use holdfast_tests::site::Site;
@@ -66,6 +67,19 @@ async fn admission_refuses_invalid_requests_and_stores_nothing(bed: Arc<Bed>) ->
         let annotations = site.get(&bed.client).await?.metadata.annotations.unwrap_or_default();
         assert!(!annotations.contains_key(annotation), "{annotations:?}");
     }
+
+    let manifest = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"name": site.name,
+        "namespace": site.namespace, "annotations": {"garage.rajsingh.info/replace-disk-request": "site-a-storage-1"}}});
+    let apply = ["apply", "--server-side", "--field-manager=git", "-f", "-"];
+    let refusal = match bed.kubectl_with(&apply, Some(&manifest.to_string())).await {
+        Err(Error::Command { stderr, .. }) => stderr,
+        other => panic!("{other:?}"),
+    };
+    for page in ["README.md", "docs/src/admission.md"] {
+        let text = std::fs::read_to_string(workspace().join(page))?;
+        let (_, quoted) = text.split_once("$ kubectl apply --server-side -f site-a.yaml\n").expect(page);
+        assert_eq!(quoted.split_once("\n```").expect(page).0.replace('\n', " "), refusal.trim(), "{page}");
+    }
     Ok(())
 }
 
@@ -101,6 +115,26 @@ async fn a_bucket_and_its_key_serve_a_client(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
+/// Runs beside the replacement, from the moment at which its member is out of service.
+async fn one_screen_shows_the_replacement(admin: &Admin) -> Result<()> {
+    eventually("the member is stopped", async || {
+        let step = admin.replacement().await?["step"].take();
+        if step == "Verify" || step == "Hold" { Err(step.to_string().into()) } else { Ok(()) }
+    })
+    .await?;
+    let columns = admin.kubectl("get gc").await?;
+    assert!(columns.contains("OPERATION") && columns.contains("replace-disk"), "{columns}");
+    let screen = eventually("status says that clients are served", async || {
+        let screen = admin.run("status --view short", 0).await?;
+        if screen.contains("\nClients served:  yes") { Ok(screen) } else { Err(screen.into()) }
+    })
+    .await?;
+    assert!(screen.contains("\nRunning:         replace-disk: ") && screen.lines().count() <= 20, "{screen}");
+    let piped = admin.run("status", 0).await?;
+    assert!(piped.contains("\nQuorumAtRisk=") && !piped.contains("Clients served"), "{piped}");
+    Ok(())
+}
+
 async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> TestResult {
     let admin = admin(bed);
     let Admin { bed, site } = &admin;
@@ -128,7 +162,7 @@ async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> Te
         interrupted.contains("\n  after ") && interrupted.contains("The operator continues"),
         "{interrupted}"
     );
-    let output = admin.run(&command, 0).await?;
+    let (output, ()) = tokio::try_join!(admin.run(&command, 0), one_screen_shows_the_replacement(&admin))?;
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
     assert_ne!(site.identity(bed, &member).await?, identity);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::bed::{self, Bed, tools};
+use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::{Load, Store};
 use crate::site::{Site, condition};
@@ -32,7 +33,7 @@ const OBJECT_SIZE: usize = 64 << 10;
 
 /// Runs the scenario in the folder `root`. An error includes the state of the test environment.
 pub async fn run(root: &Path, options: &Options) -> Result<()> {
-    let mut show = Display::new(10);
+    let mut show = Display::new(11);
     if !options.real_times {
         println!("The operator's waits are shortened here. REAL_TIMES=1 uses the production waits.");
     }
@@ -105,19 +106,45 @@ async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()
     show.step("Show the site's status");
     show.command(&format!("kubectl -n {} get garagecluster {}", site.namespace, site.name));
     show.text(&bed.kubectl(&["-n", &site.namespace, "get", "garagecluster", &site.name]).await?);
-    let object = site.get(&bed.client).await?.data;
-    for kind in ["NodeLocalPoolsReady", "FullyReplicated"] {
-        let condition = condition(&object, kind);
-        if condition.is_null() {
-            return Err(Error::other(format!("the GarageCluster has no condition {kind}")));
-        }
-        show.text(&sentence(condition));
-    }
+    let words = ["status", "-n", &site.namespace, &site.name, "--view", "short"];
+    // The plugin does not rely on the status of an operator that has only just started.
+    let status = Deadline::new(Duration::from_secs(120), Duration::from_secs(1))
+        .retry("status says that clients are served", async || {
+            let output = bed.plugin(&words).await?;
+            if output.out.contains("Clients served:  yes") {
+                Ok(output.out)
+            } else {
+                Err(Error::other(format!("{output:?}")))
+            }
+        })
+        .await?;
+    show.command(&format!("kubectl holdfast {}", words.join(" ")));
+    show.text(&status);
     show.done("the site serves clients, but its redundancy is not verified yet");
 
+    both_versions(bed, &site, show).await?;
     service::refusals(bed, &site, show).await?;
     service::replace_disk(bed, &site, show, &mut load, time_limit(options)).await?;
     service::read_back(show, &load).await
+}
+
+/// One stored object, whose number of members is in another field in each version.
+async fn both_versions(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> {
+    const COLUMNS: &str =
+        "custom-columns=VERSION:.apiVersion,REPLICAS:.spec.replicas,STORAGE.REPLICAS:.spec.storage.replicas";
+    show.step("Read the site in both API versions");
+    for (version, expected) in [("v1beta2", ["<none>", "3"]), ("v1beta1", ["3", "<none>"])] {
+        let resource = format!("garageclusters.{version}.garage.rajsingh.info");
+        let words = ["-n", &site.namespace, "get", &resource, &site.name, "-o", COLUMNS];
+        show.command(&format!("kubectl {}", words.join(" ")));
+        let table = bed.kubectl(&words).await?;
+        show.text(&table);
+        if !table.split_whitespace().collect::<Vec<_>>().ends_with(&expected) {
+            return Err(Error::other(format!("{version} does not have the replicas in its own field")));
+        }
+    }
+    show.done("the conversion webhook serves one object in both forms");
+    Ok(())
 }
 
 /// The timeout of the replacement: minutes with short waits, and hours with the production waits.
