@@ -96,7 +96,11 @@ fn of_conditions(facts: &Facts<'_>) -> Vec<Concern> {
         (!is_told_elsewhere(facts, c, urgency, is_own(c)))
             .then(|| Concern { next: c.next.clone(), ..Concern::new(urgency, &c.reason, what) })
     };
-    conditions.into_iter().filter_map(concern).collect()
+    // The operator appends to this message what is wrong but stops no member, such as a claim that does not grow.
+    let converged = facts.current(ConditionType::NodeLocalPoolsReady).filter(|it| it.status == "True");
+    let remarks = converged.and_then(|it| it.message.split_once("; "));
+    let remarks = remarks.map(|(_, remarks)| Concern::new(Waiting, "members", remarks.to_owned()));
+    conditions.into_iter().filter_map(concern).chain(remarks).collect()
 }
 
 /// Whether a condition only repeats an answer, an open operation or another condition.

@@ -296,6 +296,13 @@ fn every_reason_that_needs_an_administrator_is_shown() {
 }
 
 #[test]
+fn a_remark_about_converged_members_is_a_warning() {
+    let message = json!("all are in the layout; a claim stays smaller; a Service is foreign");
+    let text = text(set(healthy(), "status.conditions.2.message", message));
+    assert_eq!(line(&text, "Warning:"), "a claim stays smaller; a Service is foreign");
+}
+
+#[test]
 fn a_lost_quorum_comes_before_a_question_and_that_before_other_faults() {
     let asking = with(replacing(), "MonitoringReady/ServiceMonitorFailed DiskReplaced/ConfirmNodeIsOff");
     assert!(line(&text(asking.clone()), "Next:").contains("powered off"));
