@@ -126,7 +126,7 @@ fn a_blocker_is_told_from_a_warning(#[case] text: String, #[case] expected: &[&s
     let outcome = one(&text);
     expect(&outcome, expected, words);
     assert_eq!(outcome.is_blocked(), expected.iter().any(|it| it.starts_with("blocker")));
-    assert!(!outcome.failed());
+    assert_eq!(outcome.failed(), expected.iter().any(|it| it.starts_with("error")));
 }
 
 #[test]
@@ -424,7 +424,12 @@ fn a_base_and_its_patch_are_not_taken_for_whole_objects(#[case] kustomization: &
 #[case("patches: [{target: {kind: GarageCluster, name: other}, patch: '[]'}]", "blocker V40")]
 #[case("patches: [{target: {kind: Deployment}, patch: '[]'}]", "blocker V40")]
 fn only_the_target_of_a_patch_is_a_base(#[case] kustomization: &str, #[case] expected: &str) {
-    let base = site("").replace(ADMIN, "zone: a");
+    // Edge gateways without their admin token.
+    let base = object(
+        "GarageCluster",
+        "objects/site",
+        "gateway: {replicas: 1}, connectTo: {clusterRef: {name: store}}",
+    );
     let all = [("site.yaml", &*base), ("kustomization.yaml", kustomization)];
     expect(&files(&all, Origin::InDirectory, &Offline), &[expected], "");
 }

@@ -204,7 +204,7 @@ fn a_status_that_may_be_outdated_answers_nothing_and_permits_nothing() {
     ];
     let permitted = text(held());
     assert!(permitted.contains("SafeToService") && permitted.contains("holdfast release"), "{permitted}");
-    for site in spoilers.into_iter().flat_map(|spoil| [spoil(healthy()), spoil(held())]) {
+    for site in spoilers.into_iter().flat_map(|spoil| vec![spoil(healthy()), spoil(held())]) {
         let text = answers(site, "unknown", "unknown");
         for words in ["nothing\n", "Nothing.", " up ", "100%", "SafeToService", "holdfast release"] {
             assert!(!text.contains(words), "{words} in\n{text}");
@@ -336,7 +336,7 @@ fn thirty_members_hide_no_kind_of_fault() {
 #[test]
 fn several_sites_get_a_line_each_and_the_worst_is_named() {
     let asking = set(with(replacing(), "DiskReplaced/NeedsWork"), "metadata.name", json!("site-b"));
-    let sites = [healthy(), noticed(healthy(), Reason::NotChecked), asking];
+    let sites = vec![healthy(), noticed(healthy(), Reason::NotChecked), asking];
     let expected = "\
 NAMESPACE  NAME    SERVED   VERIFIED  RUNNING       NEEDS YOU  WARNINGS
 objects    site-a  yes      yes       -             -          -

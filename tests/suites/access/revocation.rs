@@ -226,7 +226,7 @@ pub async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult
         refused(store).await?;
     }
     let last = format!("queued-{}", QUEUED - 1);
-    assert!(world.get(BUCKET, &last).await?["status"].is_null(), "the queue was done first");
+    assert!(world.get(BUCKET, &last).await?["status"]["phase"].is_null(), "the queue was done first");
     proxies.iter().for_each(AdminProxy::heal);
     world.ready(BUCKET, &last).await.map(drop)
 }

@@ -99,7 +99,8 @@ pub async fn a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothi
     expected["spec"]["deletionPolicy"] = json!("Drain");
     assert_eq!(written(&stored().await?), expected, "server-side apply");
 
-    let status = json!({"status": {"replicas": 0, "selector": "", "phase": "Running"}});
+    let status =
+        json!({"status": {"replicas": 0, "selector": "", "phase": "Running", "observedGeneration": 1}});
     let subresource = format!("{}/site-a/status", clusters("v1beta1", "edited"));
     request(&bed.client, Method::PATCH, &subresource, "application/merge-patch+json", Some(&status)).await?;
     expected["status"] = status["status"].clone();
@@ -123,7 +124,8 @@ pub async fn a_manifest_moves_to_v1beta2_by_server_side_apply(bed: Arc<Bed>) -> 
         bed.kubectl_with(&apply, Some(&object.to_string())).await
     };
     let flat = json!({"zone": "rack-1", "replicas": 0, "gateway": false});
-    let status = json!({"status": {"replicas": 0, "selector": "", "phase": "Running"}});
+    let status =
+        json!({"status": {"replicas": 0, "selector": "", "phase": "Running", "observedGeneration": 1}});
     let storage = json!({"zone": "rack-2", "storage": {"replicas": 0}});
     let all_tiers = rich("any")["spec"].clone();
     for (name, labelled, spec) in [

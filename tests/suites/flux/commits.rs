@@ -33,7 +33,7 @@ pub async fn a_site_a_grant_and_a_key_apply_in_one_commit_and_do_not_drift(bed: 
 }
 
 pub async fn an_unseen_or_broken_object_is_not_ready(bed: Arc<Bed>) -> TestResult {
-    let git = Repository::applied(bed.clone()).await?;
+    let git = Repository::new(bed).await?;
     let (world, by_kstatus) =
         (git.world().await?, git.with(&json!({"healthCheckExprs": null, "timeout": BRIEFLY})));
     let of_missing_site = json!({"clusterRef": {"name": "nowhere"}});
@@ -50,14 +50,9 @@ pub async fn an_unseen_or_broken_object_is_not_ready(bed: Arc<Bed>) -> TestResul
         object(KEY, "default/broken", of_missing_site),
         site,
     ];
-    let failure = git.flux(&by_kstatus, &objects, &[], "").await.expect_err("nothing is ready").to_string();
-    for name in [
-        "GarageBucket/default/unseen",
-        "GarageNode/default/unseen",
-        "GarageKey/default/broken",
-        "GarageCluster/default/site-a",
-    ] {
-        assert!(failure.contains(name) && failure.contains("timeout waiting"), "{name}: {failure}");
+    // One at a time, because the message of a timeout can also name objects that are ready.
+    for one in objects.chunks(1) {
+        fails_with(git.flux(&by_kstatus, one, &[], "").await, "timeout waiting");
     }
     world.wait_message(CLUSTER, "default/site-a", "Secret site-a-admin does not exist").await?;
     git.flux(&by_kstatus, &[], &objects, "").await.map(drop)

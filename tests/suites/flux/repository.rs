@@ -29,8 +29,8 @@ fn documents(file: &Path) -> Result<Vec<Value>> {
 }
 
 impl Repository {
-    /// The example, applied and ready.
-    pub async fn applied(bed: Arc<Bed>) -> Result<Self> {
+    /// The example, with the operator and the volumes that it needs.
+    pub async fn new(bed: Arc<Bed>) -> Result<Self> {
         let (example, mut objects) = (workspace().join("examples/gitops"), Vec::new());
         for file in std::fs::read_dir(example.join("site"))? {
             objects.extend(documents(&file?.path())?);
@@ -43,6 +43,12 @@ impl Repository {
         }
         let mut git = Self { admin: Admin { bed, site }, objects, serving, rolled_out };
         git.edit("site-a", &json!({"spec": {"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}}}));
+        Ok(git)
+    }
+
+    /// The same, applied and ready.
+    pub async fn applied(bed: Arc<Bed>) -> Result<Self> {
+        let mut git = Self::new(bed).await?;
         git.commit().await?;
         git.admin.use_generated_token().await?;
         Ok(git)

@@ -32,10 +32,14 @@ fn a_new_site_that_cannot_start_is_seen_and_not_ready(#[case] spec: Value, #[cas
 
 #[test]
 fn a_garage_node_is_not_ready_before_garage_has_answered() {
-    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
-    world.remove(Kind::Secret, "site-a-admin");
-    world.settle();
-    let ready = &world.of(Kind::GarageNode)[0]["status"]["conditions"][0];
+    let (mut world, name) = (World::settled(true), "site-a-storage-0");
+    world.edit(Kind::GarageNode, name, |node| node["status"] = json!({"observedGeneration": -1}));
+    let mut observation = world.observe();
+    observation.garage.core = Err(crate::observe::NotObserved { what: "any Pod".to_owned() });
+    for action in world.plan_on(&observation).actions {
+        world.perform(&action);
+    }
+    let ready = &world.get(Kind::GarageNode, name).unwrap()["status"]["conditions"][0];
     assert_eq!([&ready["type"], &ready["status"]], ["Ready", "False"]);
 }
 

@@ -9,7 +9,7 @@ const PROTECTED_BY: &str = "garage.rajsingh.info/protected-by";
 
 fn protect(world: &mut World, value: &str) {
     world.edit(Kind::GarageCluster, NAME, |it| {
-        it["metadata"]["labels"] = json!({"garage.rajsingh.info/deletion-protection": value})
+        it["metadata"]["labels"] = json!({"garage.rajsingh.info/deletion-protection": value});
     });
     world.settle();
 }

@@ -14,7 +14,7 @@ use crate::testing::sim::pools::now;
 fn a_replaced_volume_is_never_offered_and_two_candidates_are_left_to_a_person() {
     let (mut world, name) = (settled(), format!("data-{FIRST}-0"));
     world.edit(Kind::PersistentVolumeClaim, &name, |it| {
-        json_patch::merge(it, &json!({"spec": {"volumeName": null}, "status": null}))
+        json_patch::merge(it, &json!({"spec": {"volumeName": null}, "status": null}));
     });
     let view = world.kubernetes();
     let record = KeptRecord::new(
