@@ -54,7 +54,12 @@ spec:
       {{- $it := empty $kind | ternary "oldObject" "params" }}
       messageExpression: >-
         {{ $it }}.kind + ' ' + request.namespace + '/' + {{ $it }}.metadata.name + ' is protected from deletion. ' +
-        'To lift that, remove the label {{ $label }} from its manifest and apply it, or run: ' +
+        {{- if $kind }}
+        'Deleting its namespace deletes every claim and key there, and erases each volume whose reclaim policy is not Retain. ' +
+        {{- else }}
+        'If you only edited it, a forced apply is deleting it because the edit is invalid: keep the label, and run garage-holdfast lint. ' +
+        {{- end }}
+        'To allow the deletion, remove the label {{ $label }} from its manifest and apply it, or run: ' +
         'kubectl label -n ' + request.namespace + ' ' + {{ $it }}.kind.lowerAscii() + ' ' + {{ $it }}.metadata.name + ' {{ $label }}-'
       {{- end }}
 ---

@@ -5,8 +5,8 @@ use super::report::{Level, PLACEHOLDER};
 use super::{Severity, Subject, buckets, cluster, force, node, nulls, schema, source, support};
 use crate::buckets::Object;
 use crate::ids::Quoted;
-use crate::names::{GROUP, ONE_SHOT, PREFIX, annotation, meant_kind};
-use crate::operations::requests::RequestKind;
+use crate::names::{GROUP, ONE_SHOT, PREFIX, annotation, meant_annotation, meant_kind};
+use crate::operations::requests::meant_request;
 use crate::text::manifest::{Node, Position, has_placeholder};
 use crate::validate::{Refusal, Rule};
 
@@ -86,14 +86,15 @@ pub(super) fn check(subject: &mut Subject<'_>) {
     support::warn(subject);
     force::check_annotations(subject);
     if kind == "GarageCluster" {
-        let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
-        misspelled(subject, annotation::cluster::ALL, &requests);
+        misspelled(subject, meant_request);
         foreign_requests(subject);
         cluster::check_object(subject);
     } else if Object::KINDS.contains(&kind) {
         buckets::check_object(subject, kind);
     } else {
-        misspelled(subject, annotation::node::ALL, annotation::node::ALL);
+        misspelled(subject, |key| {
+            meant_annotation(key, annotation::node::ALL, annotation::node::ALL.iter().copied())
+        });
         cycle(subject);
         node::check_object(subject);
     }
@@ -218,16 +219,10 @@ fn annotations_are_strings(subject: &mut Subject<'_>) -> bool {
 }
 
 /// Warns about a key that is one or two letters off a known one, because it would be silently ignored.
-fn misspelled(subject: &mut Subject<'_>, known: &[&str], ours: &[&'static str]) {
+fn misspelled(subject: &mut Subject<'_>, meant: fn(&str) -> Option<&'static str>) {
     let Some(annotations) = subject.object.get(&["metadata", "annotations"]) else { return };
     for (name, _) in annotations.members() {
-        let suffix = |key: &'static str| key.strip_prefix(PREFIX).unwrap_or(key);
-        let Some((prefix, written)) = name.text.rsplit_once('/') else { continue };
-        let group = prefix == GROUP || strsim::levenshtein(prefix, GROUP) <= 2;
-        if !group || known.contains(&name.text.as_str()) {
-            continue;
-        }
-        if let Some(meant) = ours.iter().find(|key| strsim::levenshtein(suffix(key), written) <= 2) {
+        if let Some(meant) = meant(&name.text) {
             let message = format!("{} is unknown; did you mean {meant}?", Quoted(&name.text));
             subject.add(name.at, Severity::Warning, "unknown annotation", message);
         }

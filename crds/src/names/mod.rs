@@ -48,6 +48,18 @@ pub fn meant_kind(written: &str) -> Option<&'static str> {
     ours.into_iter().find(|known| *known != written && near(known))
 }
 
+/// The one of the `candidates` from which an annotation's key is one or two letters off, unless it is `known`.
+pub(crate) fn meant_annotation(
+    key: &str,
+    known: &[&str],
+    candidates: impl IntoIterator<Item = &'static str>,
+) -> Option<&'static str> {
+    let (_, written) = key
+        .rsplit_once('/')
+        .filter(|(prefix, _)| !known.contains(&key) && strsim::levenshtein(prefix, GROUP) <= 2)?;
+    candidates.into_iter().find(|it| strsim::levenshtein(it.strip_prefix(PREFIX).unwrap_or(it), written) <= 2)
+}
+
 macro_rules! keys {
     ($($(#[$doc:meta])* $name:ident = $suffix:literal;)*) => {
         $($(#[$doc])* pub const $name: &str = concat!("garage.rajsingh.info/", $suffix);)*

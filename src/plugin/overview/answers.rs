@@ -15,6 +15,7 @@ use crate::cluster::Site;
 use crate::report::{Condition, Report};
 use crate::verdict;
 
+const NONE_READY: &str = "no member of this site is ready";
 const UNREPORTED: &str = "the operator has not reported this for the current spec";
 
 /// The answer to one question.
@@ -112,6 +113,17 @@ impl<'a> Facts<'a> {
         self.doubt.map(|it| it.why).or(suspended).or(unread.map(|it| it.message.as_str()))
     }
 
+    /// Whether the operator sees the members' Pods, and none of them is ready.
+    pub(super) fn is_down(&self) -> bool {
+        let cluster = &self.site.cluster;
+        let is_seen = self.current(ConditionType::NodeLocalPoolsReady).is_some_and(|it| it.status == "False");
+        is_seen
+            && self.doubt.is_none()
+            && cluster.status.as_ref().is_some_and(|it| {
+                it.observed_generation == cluster.metadata.generation && it.ready_replicas == Some(0)
+            })
+    }
+
     /// A member that counts as up, is not under maintenance, and did not answer.
     fn silent_member(&self) -> Option<Answer> {
         let serviced =
@@ -126,7 +138,8 @@ impl<'a> Facts<'a> {
         if let Some(doubt) = self.doubt {
             return unknown(doubt.why);
         }
-        if let Some(answer) = self.downtime().or_else(|| self.unobserved().map(unknown)) {
+        let outage = || self.is_down().then(|| no(NONE_READY));
+        if let Some(answer) = self.downtime().or_else(outage).or_else(|| self.unobserved().map(unknown)) {
             return answer;
         }
         let is_remote = self.site.cluster.spec.has_remote_storage();
@@ -187,7 +200,7 @@ impl<'a> Facts<'a> {
         let down = self.site.notices.iter().filter(|it| it.reason == Reason::NodeDown).count()
             + usize::from(self.held().is_some());
         if ready == 0 {
-            no("no member of this site is ready")
+            no(NONE_READY)
         } else if self
             .with_reason(ConditionType::NodeLocalPoolsReady, PoolsReason::MemberFails.as_str())
             .is_some()

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 
 use holdfast_crds::operations::operation::{Activity, Stage};
-use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, QuotaReason, ReadyReason};
+use holdfast_crds::reports::conditions::{
+    ConditionType, FullyReplicatedReason, PoolsReason, QuotaReason, ReadyReason,
+};
 use holdfast_crds::reports::explain::Urgency::{self, Act, Good, Waiting, Working};
 use holdfast_crds::reports::explain::find;
 use holdfast_crds::reports::snapshots::SnapshotState;
@@ -92,6 +94,11 @@ fn of_conditions(facts: &Facts<'_>) -> Vec<Concern> {
     let concern = |c: &Condition| {
         // A reason of another release is shown, and a condition of another program is not.
         let urgency = c.weight.or_else(|| (!find(&c.kind).is_empty()).then_some(Waiting))?;
+        let urgency = if facts.is_down() && c.reason == PoolsReason::VolumeUnavailable.as_str() {
+            Act
+        } else {
+            urgency
+        };
         let what = format!("{}={} {}: {}", c.kind, c.status, c.reason, c.message);
         (!is_told_elsewhere(facts, c, urgency, is_own(c)))
             .then(|| Concern { next: c.next.clone(), ..Concern::new(urgency, &c.reason, what) })
@@ -117,6 +124,12 @@ fn is_told_elsewhere(facts: &Facts<'_>, c: &Condition, urgency: Urgency, is_own:
         || facts.operations().any(|it| !it.is_proof());
     match urgency {
         _ if is(FullyReplicated) && c.reason == FullyReplicatedReason::NotVerified.as_str() => true,
+        _ if is(FullyReplicated)
+            && c.reason == FullyReplicatedReason::NotObserved.as_str()
+            && facts.is_down() =>
+        {
+            true
+        }
         Act => false,
         _ if is(DisruptionAllowed) => has_cause,
         Good | Working => true,
@@ -149,7 +162,8 @@ fn of_records(facts: &Facts<'_>) -> Vec<Concern> {
         let state = it.state.filter(|state| *state != QuotaReason::BelowQuota.as_str())?;
         Some(format!("bucket {}: {state}; raise spec.quotas, or delete objects", it.name))
     });
-    let unready = buckets().filter_map(|it| {
+    // While the site is down, its own cause is the one to show.
+    let unready = buckets().filter(|_| !facts.is_down()).filter_map(|it| {
         Some(format!("bucket {} is {}; see `kubectl get garagebuckets -A -o wide`", it.name, it.note?))
     });
     let paused = facts.operations().filter(|it| {

@@ -175,6 +175,19 @@ fn a_site_without_a_layout_is_not_told_to_replace_a_disk() {
 }
 
 #[test]
+fn a_site_without_a_ready_member_is_not_served_and_shows_its_own_cause() {
+    let site = with(
+        set(healthy(), "status.readyReplicas", json!(0)),
+        "NodeLocalPoolsReady/VolumeUnavailable FullyReplicated/NotObserved",
+    );
+    let text = answers(site, "no", "unknown");
+    assert!(
+        line(&text, "Needs you:").contains("VolumeUnavailable") && text.matches("NotObserved").count() == 1,
+        "{text}"
+    );
+}
+
+#[test]
 fn a_healthy_site_needs_nothing_but_a_proof() {
     let text = answers(healthy(), "yes", "yes");
     assert_eq!(

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
-use crate::names::h16;
+use crate::names::{annotation, h16, meant_annotation};
 use crate::reports::status::Time;
 
 /// Longest `verify-redundancy` token, in characters.
@@ -262,6 +262,11 @@ impl RequestToken {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+/// The key of the request that a misspelled annotation of a GarageCluster may mean.
+pub fn meant_request(key: &str) -> Option<&'static str> {
+    meant_annotation(key, annotation::cluster::ALL, RequestKind::validated().map(RequestKind::key))
 }
 
 impl fmt::Display for RequestToken {

@@ -55,3 +55,14 @@ fn the_default_status_does_not_make_a_request_of_a_new_site_count() {
         world.decide_and_store(&scene(&world));
     }
 }
+
+#[test]
+fn a_misspelled_request_is_named_and_leaves_the_site_ready() {
+    let mut world = World::settled(true);
+    patch(
+        &mut world,
+        &json!({"metadata": {"annotations": {"garage.rajsingh.info/verify-redundncy": "one"}}}),
+    );
+    let members = world.plan().condition.unwrap();
+    assert!(members.is_true() && members.message.ends_with("/verify-redundancy?"), "{members:?}");
+}

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
+use holdfast_crds::operations::requests::meant_request;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::text::list;
 use jiff::SignedDuration;
@@ -149,6 +150,10 @@ pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, St
              annotation",
             asked.join(", ")
         );
+    }
+    // Flux shows no warnings, so only the status can say that a request was misspelled.
+    if let Some((key, meant)) = annotations.keys().find_map(|key| Some((key, meant_request(key)?))) {
+        let _ = write!(condition.message, "; the annotation {key} has no effect: did you mean {meant}?");
     }
 }
 
