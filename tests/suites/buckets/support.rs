@@ -177,6 +177,7 @@ impl World {
         self.until(kind, name, |object| {
             let ready = condition(object, "Ready");
             ready["observedGeneration"] == object["metadata"]["generation"]
+                && ready["status"] != "Unknown"
                 && object["status"]["phase"] != "Pending"
         })
         .await
