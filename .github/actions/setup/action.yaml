@@ -27,7 +27,7 @@ runs:
       uses: actions/cache@v4
       with:
         path: ~/.cache/garage-holdfast/assets
-        key: assets-${{ runner.arch }}-${{ inputs.garage }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/prometheus/**') }}
+        key: assets-${{ runner.arch }}-${{ inputs.garage }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/flux/**', 'tests/prometheus/**') }}
     # Ubuntu's AppArmor policy keeps unprivileged users from creating namespaces.
     - shell: bash
       run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

@@ -56,6 +56,11 @@ pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     object["status"][field].as_str().unwrap_or_else(|| panic!("no status.{field}: {object}"))
 }
 
+/// Whether a request has failed only because a webhook was too slow.
+pub fn is_undecided(error: &str) -> bool {
+    error.contains("cannot be validated now") || error.contains("failed calling webhook")
+}
+
 /// The calls that change something.
 pub fn changes(proxies: &[AdminProxy]) -> Vec<String> {
     let calls = proxies.iter().flat_map(AdminProxy::take_calls).filter(|call| call.method == "POST");
@@ -97,9 +102,6 @@ impl World {
 
     /// Applies a manifest and returns the warnings. On a busy machine, the webhook may fail to decide in time.
     pub async fn apply_text(&self, manifest: &str) -> Result<String> {
-        let is_undecided = |error: &str| {
-            error.contains("cannot be validated now") || error.contains("failed calling webhook")
-        };
         let decided = eventually("a decision of the webhook", || async {
             match self.bed.kubectl_with_warnings(&["apply", "-f", "-"], Some(manifest)).await {
                 Err(error) if is_undecided(&error.to_string()) => Err(error.into()),

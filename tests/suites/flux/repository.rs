@@ -10,7 +10,7 @@ use holdfast_tests::site::{Site, yaml};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::buckets::support::World;
+use crate::buckets::support::{World, is_undecided};
 use crate::steps::{Admin, Result, eventually};
 
 pub struct Repository {
@@ -105,7 +105,12 @@ impl Repository {
             folder.path().display(),
             assets::flux()?.display()
         );
-        Ok(self.admin.bed.shell(&line).await?)
+        let decided =
+            eventually("a decision of the webhooks", async || match self.admin.bed.shell(&line).await {
+                Err(error) if is_undecided(&error.to_string()) => Err(error.into()),
+                result => Ok(result),
+            });
+        Ok(decided.await??)
     }
 
     pub async fn world(&self) -> Result<World> {

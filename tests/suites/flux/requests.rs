@@ -136,13 +136,6 @@ pub async fn a_cleanup_in_git_runs_once(bed: Arc<Bed>) -> TestResult {
     let mut git = Repository::applied(bed).await?;
     let world = git.world().await?;
     let store = world.s3("photos-app", "photos").await?;
-    let uploads = async |count: u8| {
-        eventually("the number of unfinished uploads", async || {
-            let bucket = world.admin_get("GetBucketInfo?globalAlias=photos").await?;
-            if bucket["unfinishedUploads"] == count { Ok(()) } else { Err(bucket.to_string().into()) }
-        })
-        .await
-    };
     let request = |token: &str| json!({"metadata": {"annotations": {"garage.rajsingh.info/cleanup-mpu": token, "garage.rajsingh.info/cleanup-mpu-older-than": "0"}}});
     git.edit("photos", &request("one"));
     git.apply().await?;
@@ -152,10 +145,15 @@ pub async fn a_cleanup_in_git_runs_once(bed: Arc<Bed>) -> TestResult {
     git.edit("photos", &json!({"spec": {"quotas": {"maxObjects": 1000}}}));
     git.commit().await?;
     store.put_part("unfinished", &upload, "still open".into()).await?;
-    uploads(1).await?;
     git.edit("photos", &request("two"));
     git.apply().await?;
-    uploads(0).await?;
+    eventually("the second cleanup", async || {
+        match store.put_part("unfinished", &upload, "too late".into()).await {
+            Err(error) if error.to_string().contains("404") => Ok(()),
+            other => Err(format!("{other:?}").into()),
+        }
+    })
+    .await?;
     assert!(condition(&world.get(BUCKET, "photos").await?, "RequestIgnored").is_null());
     Ok(())
 }
