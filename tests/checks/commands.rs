@@ -129,7 +129,8 @@ fn lint_of_the_directory_is_the_lint_of_all_its_manifests() {
     let words = text(&run(&["lint", &directory], "").stdout);
     let [errors, blockers, warnings] = [" error ", " blocker ", " warning "]
         .map(|level| expected.iter().filter(|finding| finding.contains(level)).count());
-    assert!(words.contains(&format!("{errors} errors, {blockers} blockers, {warnings} warnings")), "{words}");
+    let blockers = holdfast_crds::text::units::count(blockers, "blocker");
+    assert!(words.contains(&format!("{errors} errors, {blockers}, {warnings} warnings")), "{words}");
 }
 
 #[test]

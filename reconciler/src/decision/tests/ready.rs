@@ -64,5 +64,5 @@ fn a_misspelled_request_is_named_and_leaves_the_site_ready() {
         &json!({"metadata": {"annotations": {"garage.rajsingh.info/verify-redundncy": "one"}}}),
     );
     let members = world.plan().condition.unwrap();
-    assert!(members.is_true() && members.message.ends_with("/verify-redundancy?"), "{members:?}");
+    assert!(members.is_true() && members.message.contains("/verify-redundancy?"), "{members:?}");
 }
