@@ -698,6 +698,15 @@ reasons! {
 }
 
 reasons! {
+    /// The further reason of [`ConditionType::DisruptionAllowed`] with `spec.catchUp: Evidence`.
+    #[non_exhaustive]
+    EvidenceReason {
+        /// True: the tables are synced, and every object is readable without any one node.
+        QuorumIntact,
+    }
+}
+
+reasons! {
     /// Reasons of [`ConditionType::DisruptionAllowed`].
     DisruptionReason {
         /// True: every storage node is up and has what the others have.

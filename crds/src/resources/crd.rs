@@ -17,6 +17,7 @@ use crate::names::GROUP;
 use crate::reports::cluster_status::UNSEEN;
 use crate::reports::conditions::{ConditionType, PendingReason};
 use crate::resources::schema::without_descriptions;
+use crate::resources::spec::CatchUp;
 use crate::resources::{node, v1beta1, v1beta2};
 use crate::text::manifest;
 
@@ -144,7 +145,7 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
                 "name": "v1beta2",
                 "served": true,
                 "storage": true,
-                "schema": { "openAPIV3Schema": schema(&v1beta2::GarageCluster::crd(), CLUSTER, cluster_status_extras())? },
+                "schema": { "openAPIV3Schema": cluster_schema(&v1beta2::GarageCluster::crd())? },
                 "subresources": scale(".spec.storage.replicas"),
                 "additionalPrinterColumns": v1beta2_columns,
             }),
@@ -169,10 +170,16 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
     Ok(crd)
 }
 
+fn cluster_schema(derived: &CustomResourceDefinition) -> Result<Value, CrdError> {
+    let mut schema = schema(derived, CLUSTER, cluster_status_extras())?;
+    schema["properties"]["spec"]["properties"][CatchUp::FIELD] = CatchUp::schema();
+    Ok(schema)
+}
+
 /// The schema of v1beta1, without the descriptions of its fields. A client-side apply copies the whole definition into an
 /// annotation of at most 256 KiB, and these descriptions would take a seventh of that.
 fn deprecated_cluster_schema() -> Result<Value, CrdError> {
-    let described = schema(&v1beta1::GarageCluster::crd(), CLUSTER, cluster_status_extras())?;
+    let described = cluster_schema(&v1beta1::GarageCluster::crd())?;
     let mut schema = without_descriptions(described.try_into()?).to_value();
     schema["description"] = json!(format!("Deprecated: use {GROUP}/v1beta2, which describes each field."));
     Ok(schema)
@@ -324,9 +331,15 @@ fn never(mut schema: Value) -> Value {
     schema
 }
 
-/// Status fields of a GarageCluster that this operator does not read. It writes only `operation`, for its column.
+/// Status fields of a GarageCluster that its released type does not have.
 fn cluster_status_extras() -> Value {
     json!({
+        (CatchUp::FIELD): {
+            "type": "object",
+            "x-kubernetes-preserve-unknown-fields": true,
+            "description": "The evidence for `spec.catchUp`. Its format is internal.",
+        },
+        "lastEdit": { "type": "string", "description": "The generation and a digest of the last spec that can start a rollout." },
         "operation": { "type": "string", "description": "The open operations, separated by commas. For display only." },
         "nodes": never(json!({ "type": "array", "items": any() })),
         "activeRepairs": never(json!({ "type": "array", "items": any() })),

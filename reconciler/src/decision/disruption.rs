@@ -2,13 +2,15 @@
 
 use holdfast_crds::operations::operation::{Activity, Stored};
 use holdfast_crds::operations::rollout::{RenewalPhase, RenewedMember};
-use holdfast_crds::reports::status::Phase;
+use holdfast_crds::reports::conditions::DisruptionReason;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::Input;
+use super::evidence::{has_other_mode, signals};
 use super::rollout::RolloutPlan;
 use crate::act::Action;
 use crate::observe::Observation;
+use crate::operations::disruption::evidence::{self, Outcome, Record};
 use crate::operations::disruption::verdicts::{Commitments, Eviction, Grounds};
 use crate::operations::disruption::{self, DisruptionDecision, majority};
 use crate::operations::{conflicts, federation, proof};
@@ -20,27 +22,39 @@ pub(super) fn catch_up(
     input: &Input<'_>,
     site: &proof::Site,
     next: &Stored<'_>,
-) -> Option<DisruptionDecision> {
+    record: Option<Record>,
+) -> (Option<DisruptionDecision>, Option<Outcome>) {
     if !site.storage_tier {
-        return None;
+        return (None, None);
     }
     let beginning = || next.activities().iter().find(|it| it.needs_every_member()).map(conflicts::busy);
     let site = proof::Site { busy: site.busy.clone().or_else(beginning), ..site.clone() };
     let facts = proof::Facts::read(&site, &input.observation.garage, input.time(), &input.proof_settings());
-    let verification = next.redundancy.and_then(|redundancy| redundancy.verification.as_ref());
     let of_nodes = disruption::Input {
         facts: facts.as_ref().map_err(String::as_str),
         machines: &disruption::machines(input.view(), input.memory),
         service: next.maintenance,
         no_spare: disruption::needs_every_node(input.view()),
-        verified_at: verification.filter(|it| it.phase == Phase::Verified).and_then(|it| it.verified_at),
+        verified_at: disruption::verified_at(next.redundancy),
         timings: &input.timings,
     };
-    Some(disruption::step_with_causes(
-        &of_nodes,
-        input.failed_reads,
-        input.cluster().status.as_ref().and_then(|status| status.disruption.as_ref()),
-    ))
+    let previous = input.cluster().status.as_ref().and_then(|status| status.disruption.as_ref());
+    if let Some(record) = record {
+        let (decision, outcome) =
+            evidence::step(&of_nodes, &signals(input, next.redundancy), previous, record);
+        return (Some(decision), Some(outcome));
+    }
+    let mut decision = disruption::step_with_causes(&of_nodes, input.failed_reads, previous);
+    if decision.condition.reason == DisruptionReason::CatchingUp
+        && facts.is_ok_and(|it| !it.federated)
+        && !has_other_mode(input)
+    {
+        decision
+            .condition
+            .message
+            .push_str("; spec.catchUp: Evidence shortens the wait after later restarts to a few minutes");
+    }
+    (Some(decision), None)
 }
 
 pub(super) fn grounds<'a>(

@@ -6,6 +6,7 @@ use holdfast_crds::operations::operation::{Activity, Kind, Start, Stored};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
+use super::last_edit::LastEdit;
 use super::{Answers, Input, Need, rollout};
 use crate::act::Action;
 use crate::observe::KubernetesView;
@@ -82,10 +83,12 @@ pub(super) fn plan(
         return Some(GatewayPlan { step, site_layout: Vec::new(), are_run: false });
     };
     let target = read.target.as_deref();
+    let mut previous = cluster.gateways().cloned().unwrap_or_default();
+    previous.rollout = previous.rollout.map(|record| LastEdit::of(input.stored).settle(record));
     let facts = GatewayFacts {
         cluster: cluster.id()?,
         input: of_site,
-        previous: cluster.gateways().cloned().unwrap_or_default(),
+        previous,
         site: read.site.as_ref(),
         storage: read.storage.as_ref(),
         answers: &read.answers,

@@ -16,6 +16,7 @@ use super::federation::FederationInput;
 use super::gateways::GatewayInput;
 use super::guards::Guards;
 use crate::act::{Action, Object};
+use crate::garage::Pages;
 use crate::observe::{FailedReads, KubernetesView, Observation};
 use crate::operations::maintenance::{self, LiveObjects};
 use crate::operations::proof;
@@ -27,6 +28,7 @@ use crate::site::{self, SitePlan};
 pub(crate) struct Input<'a> {
     pub(crate) observation: &'a Observation,
     pub(crate) failed_reads: &'a FailedReads,
+    pub(crate) pages: &'a Pages,
     /// The GarageCluster as it is stored.
     pub(crate) stored: &'a Value,
     pub(crate) settings: &'a site::Settings,

@@ -5,11 +5,13 @@
 
 pub(crate) mod disk;
 mod disruption;
+mod evidence;
 pub(crate) mod factor;
 pub(crate) mod federation;
 pub(crate) mod gateways;
 pub(crate) mod guards;
 mod input;
+mod last_edit;
 pub(crate) mod proofs;
 mod requeue;
 pub(crate) mod rollout;
@@ -28,6 +30,7 @@ use crate::act::Action;
 use crate::backend::image_trial;
 use crate::node_names::Places;
 use crate::operations::disruption::DisruptionDecision;
+use crate::operations::disruption::evidence::Outcome;
 use crate::operations::disruption::verdicts::{Commitments, Verdicts, verdicts};
 use crate::operations::factor::Decision as FactorDecision;
 use crate::operations::federation::Decision as FederationDecision;
@@ -36,6 +39,7 @@ use crate::operations::proof::ProofDecision;
 use crate::operations::replace_disk::Found;
 use crate::operations::rollout::RolloutDecision;
 use crate::operations::{rebuild, removal, rpc_secret};
+use crate::site::resources::clients;
 use crate::site::runtime::layout_file;
 use crate::site::{self, SitePlan};
 use crate::site_plan;
@@ -65,6 +69,8 @@ pub(crate) struct Plans {
     pub(crate) is_evaluated: bool,
     pub(crate) removal: removal::Outcome,
     catch_up: Option<DisruptionDecision>,
+    /// `None` unless the site has `spec.catchUp: Evidence`.
+    pub(crate) evidence: Option<Outcome>,
     pub(crate) verdicts: Verdicts,
     pub(crate) rollout: Option<RolloutDecision>,
     pub(crate) gateways: Option<gateways::GatewayPlan>,
@@ -116,7 +122,8 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     let of_site = input.for_site(held.as_ref());
     let site = site_plan::step(&of_site, input.now);
     let for_proofs = proofs::site(input);
-    let proof = proofs::redundancy(input, &for_proofs);
+    let mut evidence = evidence::stored(input);
+    let proof = proofs::redundancy(input, &for_proofs, evidence.as_mut());
     let scrubs = proofs::scrubs(input, &for_proofs, &proof);
 
     // The operations that an administrator has requested.
@@ -145,10 +152,11 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     (next.factor, next.rpc_secret) = (factor.record.as_ref(), rpc_secret.record.as_ref());
 
     // What may go down. The operator's own restarts go first, and drains get what is left.
-    let catch_up = disruption::catch_up(input, &for_proofs, &next);
+    let (catch_up, evidence) = disruption::catch_up(input, &for_proofs, &next, evidence);
     let grounds = disruption::grounds(input, &for_proofs, &site, catch_up.as_ref());
     let restart = verdicts(&grounds, &Commitments::default()).restart;
-    let rollout = rollout::plan(input, &site, &restart, &next, member_pod);
+    let notice = evidence::notice(input, evidence.as_ref().and_then(|it| it.record.withheld_since));
+    let rollout = rollout::plan(input, &site, &restart, &next, member_pod, notice);
     next.rollout = rollout.step.as_ref().map(|step| &step.record);
     let open = next.activities();
 
@@ -170,7 +178,12 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
 
     let guard = federation.as_ref().map(|it| &it.layout);
     let permitted = planned.filter(|action| guard.is_none_or(|it| it.permits(action))).cloned();
-    let actions = permitted.chain(disruption::budgets(observation, &site, verdicts.eviction)).collect();
+    let admitted = evidence
+        .iter()
+        .filter(|it| it.has_keys)
+        .flat_map(|_| clients::admit(input.view(), &site.seen, input.now));
+    let actions =
+        permitted.chain(admitted).chain(disruption::budgets(observation, &site, verdicts.eviction)).collect();
     Ok(Plans {
         site: SitePlan { actions, ..site },
         maintenance: match guard {
@@ -186,6 +199,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
         is_evaluated,
         removal,
         catch_up,
+        evidence,
         verdicts,
         gateways,
         federation,

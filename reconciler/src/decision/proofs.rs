@@ -4,7 +4,8 @@ use holdfast_crds::reports::health::MemberHealth;
 use holdfast_crds::reports::status::Redundancy;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 
-use super::Input;
+use super::{Input, evidence};
+use crate::operations::disruption::evidence::Record;
 use crate::operations::proof::{self, Busy, ProofDecision, Site};
 use crate::operations::{content, health, proof_input};
 
@@ -27,7 +28,7 @@ pub(super) fn site(input: &Input<'_>) -> Site {
     Site { busy: barred.or(site.busy), ..site }
 }
 
-pub(super) fn redundancy(input: &Input<'_>, site: &Site) -> ProofDecision {
+pub(super) fn redundancy(input: &Input<'_>, site: &Site, record: Option<&mut Record>) -> ProofDecision {
     #[cfg(test)]
     if let Some(assumed) = &input.assumed_proof {
         return assumed.clone();
@@ -41,6 +42,7 @@ pub(super) fn redundancy(input: &Input<'_>, site: &Site) -> ProofDecision {
         site,
         &input.observation.garage,
         input.failed_reads,
+        evidence::early_end(input, site, record),
         stored(cluster),
         now,
         &input.proof_settings(),

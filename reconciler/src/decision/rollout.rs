@@ -9,6 +9,7 @@ use holdfast_crds::reports::conditions::{ConditionType, RolloutReason};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
+use super::last_edit::LastEdit;
 use super::{Answers, Input, Need};
 use crate::backend::objects::has_existing_claims;
 use crate::observe::kubernetes::is_of_gateway;
@@ -60,13 +61,14 @@ pub(super) fn plan(
     verdict: &Restart,
     next: &Stored<'_>,
     named: NamedPod,
+    notice: i64,
 ) -> RolloutPlan {
     let Some(rolling) = &site.rolling else { return RolloutPlan::default() };
     let first = first(input.cluster(), next);
     // An obstacle keeps the next member running. The last one still counts as returned, because the gateways wait for that.
     let decide = |lacks_turn: Option<String>| {
         let obstacle = rolling.obstacle.clone().or_else(|| verdict.no_majority.clone()).or(lacks_turn);
-        step(input, &Pools { obstacle, ..of_members(input, rolling) }, verdict, first.clone(), named)
+        step(input, &Pools { obstacle, ..of_members(input, rolling) }, verdict, first.clone(), named, notice)
     };
     let with_turn = decide(None);
     let without =
@@ -95,6 +97,7 @@ fn step(
     verdict: &Restart,
     first: Option<First>,
     named: NamedPod,
+    notice: i64,
 ) -> RolloutDecision {
     let cluster = input.cluster();
     let facts = Facts {
@@ -104,7 +107,7 @@ fn step(
         pools: site,
         allowed: verdict.is_whole.clone(),
         no_spare: disruption::needs_every_node(input.view()),
-        leaves: input.timings.leaves,
+        leaves: notice,
         named,
         first,
         shared_with: &shared_with(site, input.observation),
@@ -113,6 +116,7 @@ fn step(
     let existing = has_existing_claims(input.view());
     let previous =
         stored(cluster).map(|record| leave_to_rebuild(after_upgrade(record, cluster, existing), cluster));
+    let previous = previous.map(|record| LastEdit::of(input.stored).settle(record));
     let mut step = rollout::step(&facts, previous.as_ref());
     // X9: its restart of all members must not bring another Garage version.
     if cluster.factor_change_under_way().is_some() {

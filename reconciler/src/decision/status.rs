@@ -7,12 +7,15 @@ use holdfast_crds::reports::conditions::{
     GatewayReason, OF_THE_FULL_OPERATOR, OutOfServiceReason, PoolsReason, ReadyReason, RebuildReason,
     ReplaceDiskReason,
 };
+use holdfast_crds::resources::spec::CatchUp;
 use serde_json::Value;
 
 use super::disk::DiskPlan;
 use super::gateways::GatewayPlan;
+use super::last_edit::{self, LastEdit};
 use super::{Input, Plans};
 use crate::node_names::Places;
+use crate::operations::disruption::evidence;
 use crate::operations::maintenance::hold::HOW_TO_RELEASE;
 use crate::operations::{conflicts, federation};
 use crate::site::report::status::ClusterPart;
@@ -37,6 +40,9 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, places: &Places) -> Res
             ConditionType::StorageRolloutReady,
             plans.rollout.as_ref().map(|it| it.condition.clone()),
         );
+    }
+    if plans.rollout.is_some() {
+        parts.remember(last_edit::FIELD, Some(&LastEdit::of(input.stored).stored()))?;
     }
     gateways(input, plans.gateways.as_ref(), &mut parts)?;
     ready_without_a_plan(input, plans, &mut parts);
@@ -100,6 +106,7 @@ fn records(plans: &Plans, parts: &mut Parts) -> Result<(), String> {
     parts.remember("factorChange", plans.factor.record.as_ref())?;
     parts.remember("memberRemoval", plans.removal.record.as_ref())?;
     parts.remember("disruption", plans.catch_up.as_ref().and_then(|it| it.record.as_ref()))?;
+    parts.remember(CatchUp::FIELD, plans.evidence.as_ref().map(|it| &it.record))?;
     parts.remember("federation", plans.federation.as_ref().map(|it| &it.record))?;
     if plans.is_evaluated {
         parts.remember("nodeLocalService", plans.maintenance.service.as_ref())?;
@@ -125,7 +132,10 @@ fn conditions(input: &Input<'_>, plans: &Plans, parts: &mut Parts) {
     parts.set_or_remove(ConditionType::RpcSecretChanged, plans.rpc_secret.condition.clone());
     parts.set_or_remove(ConditionType::ReplicationFactorRaised, plans.factor.condition.clone());
     parts.set_or_remove(ConditionType::MemberRemoved, plans.removal.condition.clone());
-    parts.set_or_remove(ConditionType::DisruptionAllowed, plans.verdicts.machine.clone());
+    parts.set_or_remove(
+        ConditionType::DisruptionAllowed,
+        plans.verdicts.machine.clone().map(evidence::published),
+    );
     parts.set_or_remove(ConditionType::OldTokenAccepted, old_token);
     parts.set_or_remove(ConditionType::FederationReady, federation.map(|it| it.ready.clone()));
     parts.set_or_remove(ConditionType::FederationVerified, federation.map(|it| it.verified.clone()));

@@ -8,7 +8,7 @@ use super::answers::Worker;
 /// Gauges that a Garage has from its first answer on, also without a layout and as a gateway (G11).
 const GAUGES: [&str; 3] = ["table_size", "block_resync_queue_length", "block_resync_errored_blocks"];
 /// The counter of all calls between nodes. It has the labels of the counters of failed calls, and a node calls itself when it starts.
-const CALLS: &str = "rpc_request_counter";
+pub(super) const CALLS: &str = "rpc_request_counter";
 const CALL_LABELS: [&str; 2] = ["rpc_endpoint=\"garage_", "to=\""];
 /// The series that are read as zero while they are absent.
 const COUNTERS: [&str; 12] = [

@@ -10,11 +10,13 @@ use super::known::is_known_page;
 
 /// The metric families of failed calls: undelivered, answered with an error, and timed out. A dead peer raises the first. A
 /// frozen peer raises only the last until it is detected, as a recorded page of 2.5.0 shows.
-const FAILURES: [&str; 3] = ["rpc_netapp_error_counter", "rpc_garage_error_counter", "rpc_timeout_counter"];
+pub(super) const FAILURES: [&str; 3] = ["rpc_netapp_error_counter", REFUSED, TIMED_OUT];
+pub(super) const REFUSED: &str = "rpc_garage_error_counter";
+pub(super) const TIMED_OUT: &str = "rpc_timeout_counter";
 /// The RPC endpoint of table sync; the table's name follows.
-const TABLE_SYNC: &str = "garage_table/sync.rs/Rpc:";
+pub(super) const TABLE_SYNC: &str = "garage_table/sync.rs/Rpc:";
 /// The RPC endpoints by which clients' writes reach the nodes: blocks, and the items of a table, whose name follows.
-const WRITES: [&str; 2] = ["garage_block/manager.rs/Rpc", "garage_table/table.rs/Rpc:"];
+pub(super) const WRITES: [&str; 2] = ["garage_block/manager.rs/Rpc", "garage_table/table.rs/Rpc:"];
 
 /// A node's failed calls since it started, by the first 16 digits of the peer's identity.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,8 +52,7 @@ impl FailedCalls {
                 } else {
                     continue;
                 };
-                let sum = calls.0.entry(sample.to).or_default();
-                *sum = sum.checked_add(sample.value)?;
+                calls.add(&sample)?;
             }
         }
         Some(failed)
@@ -97,11 +98,17 @@ fn counter(page: &str, name: &str) -> Option<u64> {
     value.map_or(Some(0), |value| value.trim().parse().ok())
 }
 
-/// Failed calls of one kind.
+/// Calls of one kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ByPeer(BTreeMap<String, u64>);
 
 impl ByPeer {
+    pub(super) fn add(&mut self, sample: &Sample) -> Option<()> {
+        let sum = self.0.entry(sample.to.clone()).or_default();
+        *sum = sum.checked_add(sample.value)?;
+        Some(())
+    }
+
     /// The failed calls to these peers, and those without a peer label.
     ///
     /// Garage keeps buckets and keys on gateways too, and syncs them every 10 s: one that is down fails all the time,
@@ -120,16 +127,17 @@ impl ByPeer {
     }
 }
 
-/// A line of a counter: two of its labels, empty where it has none, and the count.
-struct Sample {
-    endpoint: String,
+/// A line of a counter: three of its labels, empty where it has none, and the count.
+pub(super) struct Sample {
+    pub(super) endpoint: String,
+    pub(super) table: String,
     to: String,
-    value: u64,
+    pub(super) value: u64,
 }
 
 /// Reads `{label="value",…} count`.
-fn sample(rest: &str) -> Option<Sample> {
-    let (mut endpoint, mut to) = (String::new(), String::new());
+pub(super) fn sample(rest: &str) -> Option<Sample> {
+    let (mut endpoint, mut table, mut to) = (String::new(), String::new(), String::new());
     let mut chars = rest.char_indices().peekable();
     let mut after = 0;
     if chars.next_if(|&(_, c)| c == '{').is_some() {
@@ -157,6 +165,7 @@ fn sample(rest: &str) -> Option<Sample> {
             }
             match label.trim() {
                 "rpc_endpoint" => endpoint = value,
+                "table_name" => table = value,
                 "to" => to = value,
                 _ => {}
             }
@@ -168,6 +177,7 @@ fn sample(rest: &str) -> Option<Sample> {
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     (value.is_finite() && (0.0..9.0e15).contains(&value)).then_some(Sample {
         endpoint,
+        table,
         to,
         value: value as u64,
     })

@@ -7,6 +7,7 @@
 mod answers;
 pub(crate) mod buckets;
 mod client;
+mod counters;
 mod database;
 mod error;
 mod error_text;
@@ -32,6 +33,8 @@ pub use client::{
     is_saving, saved,
 };
 pub(crate) use client::{Dialed, Snapshot};
+pub(crate) use counters::SHARDED_TABLES;
+pub use counters::{Counters, Pages};
 pub(crate) use database::FULL_TABLES;
 pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, TlsError, silence_phrase};

@@ -22,7 +22,9 @@ use super::garage::{
 use super::peers::{Seen, health_of_all_up, newer_version, trusted_peer_views};
 use super::{databases, evaluate};
 pub use crate::garage::Endpoint;
-use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
+use crate::garage::{
+    self, Client, Counters, Error, FailedCalls, Http, Multi, Nodes, Pages, StatusKind, TableSizes,
+};
 
 /// What a reconcile reads in addition to its five standard calls.
 #[expect(clippy::struct_excessive_bools, reason = "each is one question more")]
@@ -70,7 +72,8 @@ pub async fn observe_garage(
     Box::pin(observe_with_gateways(http, endpoints, &[], known, ask, limits)).await.0
 }
 
-/// The same for a site with gateways, of which only the metrics pages are read (O23). It also returns why values are missing.
+/// The same for a site with gateways, of which only the metrics pages are read (O23). It also returns why values are missing,
+/// and the counters of every page.
 pub(crate) async fn observe_with_gateways(
     http: &Http,
     endpoints: &[Endpoint],
@@ -78,7 +81,7 @@ pub(crate) async fn observe_with_gateways(
     known: Option<LayoutVersion>,
     ask: Ask,
     limits: &Limits,
-) -> (GarageView, FailedReads) {
+) -> (GarageView, FailedReads, Pages) {
     let start = Instant::now();
     let end = start + limits.pass;
     let sites: Vec<Site<'_>> = endpoints
@@ -181,11 +184,13 @@ pub(crate) async fn observe_with_gateways(
         });
     }
     view.peer_views = peers.map(|seen| trusted_peer_views(seen, view.core.as_ref().ok()));
+    let mut counted = Pages::new();
     if let Ok(core) = &mut view.core {
         for site in &sites {
             site.read_disks_if_new(core);
         }
-        for (id, Page { failed, requests, fetched, corrupt, .. }) in pages {
+        for (id, Page { failed, requests, fetched, corrupt, counters, .. }) in pages {
+            counted.extend(counters.map(|it| (id, it)));
             view.requests.insert(id, requests);
             view.fetched_blocks.extend(fetched.map(|blocks| (id, blocks)));
             view.corrupt_blocks.extend(corrupt.map(|blocks| (id, blocks)));
@@ -198,7 +203,7 @@ pub(crate) async fn observe_with_gateways(
         }
     }
     view.calls = sites.iter().map(|site| site.client.calls()).sum();
-    (view, failed_reads)
+    (view, failed_reads, counted)
 }
 
 fn node_infos<T>(
@@ -589,6 +594,7 @@ struct Page {
     fetched: Option<u64>,
     corrupt: Option<u64>,
     sizes: Option<TableSizes>,
+    counters: Option<Counters>,
 }
 
 impl Page {
@@ -600,6 +606,7 @@ impl Page {
             fetched: garage::fetched_blocks(text),
             corrupt: garage::corrupt_blocks(text),
             sizes,
+            counters: Counters::read(text),
         })
     }
 }

@@ -6,6 +6,7 @@ use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::reports::status::Verification;
 use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::spec::CatchUp;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::ObjectMeta;
@@ -27,6 +28,8 @@ pub struct Site {
     pub machines: Machines,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
+    /// `spec.catchUp`, for estimates. It is read only for a single site.
+    pub catch_up: CatchUp,
 }
 
 impl Site {
@@ -55,6 +58,7 @@ impl Site {
             notices: Vec::new(),
             machines: Machines::default(),
             volumes: Ok(Inventory::EMPTY),
+            catch_up: CatchUp::default(),
         }
     }
 

@@ -36,7 +36,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 14] = [
+const RECORDS: [&str; 15] = [
+    "catchUp",
     "gateways",
     "federation",
     "rpcSecretChange",

@@ -565,6 +565,11 @@ spec:
                 maximum: 50.0
                 minimum: 0.0
                 type: integer
+              catchUp:
+                enum:
+                - Timers
+                - Evidence
+                type: string
               connectTo:
                 properties:
                   adminApiEndpoint:
@@ -1814,6 +1819,9 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              catchUp:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               clusterId:
                 type: string
               conditions:
@@ -2135,6 +2143,8 @@ spec:
               keptVolumes:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              lastEdit:
+                type: string
               layoutDiagnosis:
                 type: string
               layoutHistory:
@@ -3317,6 +3327,12 @@ spec:
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              catchUp:
+                description: With `Evidence`, the next member may stop after one table sync, and a proof ends when the queues are empty. Defaults to `Timers`, which waits for Garage's own delays. It has no effect in a federation.
+                enum:
+                - Timers
+                - Evidence
+                type: string
               connectTo:
                 description: Makes this object a handle for, or a gateway of, another cluster.
                 properties:
@@ -7277,6 +7293,10 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              catchUp:
+                description: The evidence for `spec.catchUp`. Its format is internal.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               clusterId:
                 description: Garage's identifier for the cluster.
                 type: string
@@ -7675,6 +7695,9 @@ spec:
                 description: The PersistentVolumes whose claims a disk replacement has deleted, by name.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              lastEdit:
+                description: The generation and a digest of the last spec that can start a rollout.
+                type: string
               layoutDiagnosis:
                 description: A one-sentence description of a problem with the layout.
                 type: string

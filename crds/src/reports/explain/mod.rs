@@ -659,6 +659,9 @@ table! {
         AllCaughtUp True Good
             "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
+        QuorumIntact True Good
+            "Every storage node is up, and the tables were synced after the last outage. Blocks from that outage may still lack one copy. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
+            "Nothing.";
         NoSpareNode False Good
             "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node. With gateways, the message may name a Node without which keys and buckets cannot be changed."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
@@ -672,8 +675,8 @@ table! {
             "A storage node reports blocks that it needs and could not fetch."
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";
         CatchingUp False Working
-            "A storage node is new or was down, and Garage's periodic table sync is delivering any writes that it missed. Every new site starts in this state. The operator starts no repair for this."
-            "Clients are served; only a reboot or a drain has to wait. With Garage's default RPC timeout, this takes at least 23 minutes. The message shows the earliest end. A completed proof also ends the wait.";
+            "A storage node is new or was down, and a table sync is delivering any writes that it missed. Every new site starts in this state."
+            "Clients are served; only a reboot or a drain has to wait. This takes one to three minutes with spec.catchUp: Evidence, unless the message names missing evidence, and otherwise at least 23 minutes. A completed proof also ends the wait.";
         NotObserved Unknown Waiting
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
@@ -1021,11 +1024,11 @@ mod tests {
         UnownedKeysReason,
     };
     use crate::reports::conditions::{
-        AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
-        FederationVerifiedReason, FullyReplicatedReason, GatewayReason, IdentityReplacedReason,
-        MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,
-        ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason, RolloutReason, RpcSecretReason,
-        StatusPrunedReason, UnsupportedReason,
+        AnotherControllerReason, ContentReason, DisruptionReason, EvidenceReason, FactorReason,
+        FederationReason, FederationVerifiedReason, FullyReplicatedReason, GatewayReason,
+        IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
+        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason,
+        RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -1057,7 +1060,7 @@ mod tests {
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
             QuorumAtRisk: QuorumReason;
-            DisruptionAllowed: DisruptionReason;
+            DisruptionAllowed: DisruptionReason, EvidenceReason;
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
             MembersRebuilt: RebuildReason;

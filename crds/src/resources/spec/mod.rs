@@ -4,10 +4,12 @@
 //! old objects that lack it. The API server keeps fields that are not described here (`preserve-unknown`). The operator
 //! never writes a spec back from these types.
 
+mod catch_up;
 mod config;
 mod layout;
 mod pod;
 
+pub use catch_up::CatchUp;
 pub use config::{
     AdminSpec, BlocksSpec, ConsistencyMode, ConsulDiscovery, DatabaseEngine, DatabaseSpec, DiscoverySpec,
     K2vApiSpec, KubernetesDiscovery, LoggingSpec, NetworkSpec, RefillSpeed, ReplicationSpec, S3ApiSpec,

@@ -230,6 +230,7 @@ pub static CLUSTER: &[Row] = &[
     remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle or edge gateways, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
     run(&["maintenance"], &["suspended"]),
+    remark(&[""], &["catchUp"], "A federation always waits for the timers."),
     run(&["updateStrategy"], &["type"]),
     run(&["workers"], &["scrubTranquility", "resyncWorkerCount", "resyncTranquility", "refillSpeed"]),
     run(&["gateway"], &["replicas", "rpcPublicAddr", "readinessProbe", "nodeSelector"]),

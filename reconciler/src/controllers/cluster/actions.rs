@@ -9,8 +9,9 @@ use super::memory::Memory;
 use super::read::{self, Live};
 use super::status_write::write;
 use super::{
-    Error, Shared, content_io, disk_check_io, factor_io, federation_io, gateways_io, image_trial_io,
-    layout_file_io, ledger_io, maintenance_io, removal_io, replace_disk_io, rollout_io, rpc_secret_io,
+    Error, Shared, content_io, disk_check_io, evidence_io, factor_io, federation_io, gateways_io,
+    image_trial_io, layout_file_io, ledger_io, maintenance_io, removal_io, replace_disk_io, rollout_io,
+    rpc_secret_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::controller_runtime::admission;
@@ -66,6 +67,11 @@ pub(super) async fn perform(
     }
     if let Some(federation) = reads.federation.as_ref().zip(plans.federation.as_ref()).filter(|_| is_stored) {
         acted |= Box::pin(federation_io::act(shared, live, federation, observation, memory, places)).await?;
+    }
+    if let Some(evidence) = plans.evidence.as_ref().filter(|it| is_stored && !it.launches.is_empty()) {
+        let clients = clients(shared, &observation.kubernetes, memory);
+        Box::pin(evidence_io::launch(shared, live, evidence, &clients, memory)).await?;
+        acted = true;
     }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= on_site(shared, observation, live, site, launches, proof.redundancy.as_ref(), memory).await?;

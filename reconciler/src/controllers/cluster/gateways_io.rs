@@ -127,10 +127,11 @@ pub(super) async fn on_deletion(
 
 /// Returns whether that is done, or given up.
 async fn leave_layout(shared: &Shared, live: &Live, memory: &mut Memory, now: Time) -> Result<bool, Error> {
-    let (mut observation, failed) =
+    let (mut observation, failed, pages) =
         observe(shared, live.cluster.clone(), None, now.timestamp(), memory).await;
     let gateways = read_gateways(shared, live, &mut observation, None, memory, now).await;
-    let reads = Reads { observation, failed, factor: FactorInput::default(), federation: None, gateways };
+    let reads =
+        Reads { observation, failed, pages, factor: FactorInput::default(), federation: None, gateways };
     let (plan, parts) =
         needs::resolve(shared, &reads.input(shared, live, memory, now.timestamp()), decision::on_deletion)
             .await?;

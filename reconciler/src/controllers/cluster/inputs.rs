@@ -14,12 +14,14 @@ use crate::decision::Input;
 use crate::decision::factor::FactorInput;
 use crate::decision::federation::FederationInput;
 use crate::decision::gateways::{self, GatewayInput};
+use crate::garage::Pages;
 use crate::observe::{FailedReads, Observation};
 use crate::operations::federation::Survey;
 
 pub(super) struct Reads {
     pub(super) observation: Observation,
     pub(super) failed: FailedReads,
+    pub(super) pages: Pages,
     pub(super) factor: FactorInput,
     pub(super) federation: Option<Reports>,
     pub(super) gateways: Option<GatewayReads>,
@@ -35,7 +37,8 @@ impl Reads {
         now: Timestamp,
     ) -> Self {
         let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-        let (mut observation, failed) = observe(shared, live.cluster.clone(), clock, now, memory).await;
+        let (mut observation, failed, pages) =
+            observe(shared, live.cluster.clone(), clock, now, memory).await;
         shared.metrics.observed(&namespace, &name, &observation.garage);
         shared.metrics.members(&namespace, &name, &observation.kubernetes);
         let factor = factor_io::read(shared, &mut observation, memory).await;
@@ -45,7 +48,7 @@ impl Reads {
         let survey = federation.as_ref().map(|it| &it.survey);
         let gateways =
             Box::pin(read_gateways(shared, live, &mut observation, survey, memory, Time::new(now))).await;
-        Self { observation, failed, factor, federation, gateways }
+        Self { observation, failed, pages, factor, federation, gateways }
     }
 
     pub(super) fn input<'a>(
@@ -58,6 +61,7 @@ impl Reads {
         Input {
             observation: &self.observation,
             failed_reads: &self.failed,
+            pages: &self.pages,
             stored: &live.raw,
             settings: &shared.settings.pools,
             timings: shared.timings(),

@@ -31,6 +31,7 @@ mod admission_io;
 mod content_io;
 mod disk_check_io;
 mod events;
+mod evidence_io;
 mod factor_io;
 mod federation_io;
 mod gateways_io;

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 
 use super::memory::Memory;
 use super::{Shared, admission_io, remote_io};
+use crate::garage::Pages;
 use crate::observe::{
     Ask, FailedReads, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_with_gateways,
     worker_variables,
@@ -26,12 +27,12 @@ pub(super) async fn observe(
     clock: Option<&'static str>,
     now: Timestamp,
     memory: &mut Memory,
-) -> (Observation, FailedReads) {
+) -> (Observation, FailedReads, Pages) {
     let mut view = load::load(cluster, &shared.stores, &shared.context.client, &shared.settings.pools).await;
     view.clock = clock;
     if let Some(why) = &view.unread {
         let garage = GarageView::not_observed(NotObserved { what: format!("any Garage Pod: {why}") });
-        return (Observation { kubernetes: view, garage }, FailedReads::default());
+        return (Observation { kubernetes: view, garage }, FailedReads::default(), Pages::new());
     }
     if shared.settings.pools.manage {
         admission_io::ask(&shared.context.client, &mut view, &mut memory.admission).await;
@@ -39,7 +40,7 @@ pub(super) async fn observe(
     load::read_identities(&view, &mut memory.pool, &shared.context.http, &shared.context.client).await;
     let is_serviced = maintenance::subject(&view.cluster).is_some();
     let is_alone = load::endpoints(&view, &memory.pool).is_empty();
-    let ((mut garage, failed_reads), ()) = tokio::join!(
+    let ((mut garage, failed_reads, pages), ()) = tokio::join!(
         Box::pin(ask_members(shared, &view, &memory.pool, now)),
         Box::pin(remote_io::probe(shared, &view, &mut memory.remote, is_serviced || is_alone)),
     );
@@ -52,7 +53,7 @@ pub(super) async fn observe(
     // Garage may have taken seconds to answer. Kubelets and agents write to a Node meanwhile, and a patch of an older one is
     // refused, in every reconcile if they write often.
     view.nodes = shared.stores.nodes.of("", "");
-    (Observation { kubernetes: view, garage }, failed_reads)
+    (Observation { kubernetes: view, garage }, failed_reads, pages)
 }
 
 /// Reads Garage through the site's own members.
@@ -61,10 +62,10 @@ async fn ask_members(
     view: &KubernetesView,
     memory: &site::Memory,
     now: Timestamp,
-) -> (GarageView, FailedReads) {
+) -> (GarageView, FailedReads, Pages) {
     let endpoints = load::endpoints(view, memory);
     if endpoints.is_empty() {
-        return (nothing_to_ask(view), FailedReads::default());
+        return (nothing_to_ask(view), FailedReads::default(), Pages::new());
     }
     let site = proof_input::for_proof(view, memory);
     let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
@@ -93,12 +94,12 @@ async fn ask_members(
     // Its responses would otherwise dominate a reconcile's memory during every other wait.
     let read =
         Box::pin(observe_with_gateways(&shared.context.http, &endpoints, &gateways, known, ask, &limits));
-    let (mut garage, failed_reads) = read.await;
+    let (mut garage, failed_reads, pages) = read.await;
     if shared.settings.pools.manage {
         let nodes = site::runtime::speed::needs_variables(view, &garage);
         garage.worker_variables = worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
     }
-    (garage, failed_reads)
+    (garage, failed_reads, pages)
 }
 
 /// The view when no process can be queried.

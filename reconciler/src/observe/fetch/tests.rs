@@ -483,7 +483,7 @@ async fn a_missing_metrics_page_or_database_keeps_its_cause() {
     b.set("metrics", Reply::Body(403, String::new()));
     a.set(&format!("GetNodeStatistics?node={}", node(2)), Reply::Body(503, String::new()));
     let ask = Ask { metrics: true, databases: true, ..Ask::default() };
-    let (view, failed) =
+    let (view, failed, _) =
         Box::pin(observe_with_gateways(&http(), &endpoints(&[&a, &b]), &[], None, ask, &limits())).await;
     assert!(view.core.is_ok() && view.sync_rpc_errors.is_empty() && !view.databases.contains_key(&node(2)));
     assert_eq!(failed.of_metrics_page(node(1)), " (sent a response that cannot be read)");

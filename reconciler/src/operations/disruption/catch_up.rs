@@ -13,7 +13,7 @@ use crate::observe::evaluate::Room;
 use crate::operations::proof::{Facts, NodeFacts, Timings};
 
 /// The polling interval near the end of a wait. Only an observation can end it.
-const SOON: Duration = Duration::from_secs(5);
+pub(super) const SOON: Duration = Duration::from_secs(5);
 /// The longest polling interval. A machine can reboot within a minute, before Kubernetes reports anything.
 const POLL_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -52,14 +52,29 @@ pub fn progress(
     if record.phase == Phase::Away {
         (record, waits) = update(&input, facts, Some(&record));
     }
+    Progress { earliest: earliest(facts, timings, &record, &waits), record }
+}
+
+/// The earliest time at which the timers end; `None` if they have.
+pub(super) fn earliest(
+    facts: &Facts<'_>,
+    timings: &Timings,
+    record: &Disruption,
+    waits: &Waits,
+) -> Option<Time> {
     let (until, quiet) = (waits.until.unwrap_or(facts.now), facts.quiet_period(timings));
-    let earliest = match record.phase {
+    match record.phase {
         Phase::Away | Phase::Hashing => Some(facts.now.plus_seconds(timings.anti_entropy + quiet)),
         Phase::Comparing => Some(until.plus_seconds(quiet)),
         Phase::Fetching => Some(record.since.unwrap_or(facts.now).plus_seconds(quiet).max(facts.now)),
         Phase::CaughtUp => None,
-    };
-    Progress { record, earliest }
+    }
+}
+
+/// Ends the wait, on other evidence than the timers.
+pub(super) fn finish(next: &mut Disruption, facts: &Facts<'_>) {
+    enter(next, Phase::CaughtUp, facts);
+    count(next, facts);
 }
 
 /// Applies one observation: discards progress that is no longer valid, then advances as far as possible.
@@ -94,8 +109,7 @@ pub(super) fn update(
     }
     // A proof is stricter than this check, and has examined every block.
     if next.phase != Phase::CaughtUp && input.verified_at.is_some_and(|at| Some(at) > next.disturbed_at) {
-        enter(&mut next, Phase::CaughtUp, facts);
-        count(&mut next, facts);
+        finish(&mut next, facts);
     }
     let mut waits =
         if facts.site.clock.is_none() { advance(input, facts, &mut next) } else { Waits::default() };
@@ -124,15 +138,23 @@ enum Affected {
     Unknown,
 }
 
-/// Whether a node may have missed writes since the last observation.
-fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Affected> {
+/// A node that is down, full or cut off, or that has restarted since the last observation.
+pub(super) fn absent(
+    facts: &Facts<'_>,
+    runs: &BTreeMap<NodeId, String>,
+    before: &Disruption,
+) -> Option<NodeId> {
     let is_down = |id: &&NodeId| !facts.up(**id);
     let is_new = |id: &&NodeId| runs.get(*id).is_some_and(|run| before.runs.get(*id) != Some(run));
     let is_full = |id: &&NodeId| matches!(facts.node(**id).map(|node| node.room), Some(Room::None(_)));
     let cut = || facts.unseen.iter().map(|(_, unseen)| *unseen).next();
     let found = facts.storage.iter().find(is_down).or_else(|| facts.storage.iter().find(is_new));
-    let found = found.or_else(|| facts.storage.iter().find(is_full)).copied().or_else(cut);
-    if let Some(id) = found {
+    found.or_else(|| facts.storage.iter().find(is_full)).copied().or_else(cut)
+}
+
+/// Whether a node may have missed writes since the last observation.
+fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Affected> {
+    if let Some(id) = absent(facts, runs, before) {
         return Some(Affected::Known(id));
     }
     let rose =

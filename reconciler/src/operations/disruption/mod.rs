@@ -1,13 +1,15 @@
 //! The condition `DisruptionAllowed`: whether one more storage node may go down without clients losing reads or writes.
 //! Pure. Its rules, N30 and N31, are in `docs/src/rules/members.md`.
 //!
-//! Rolling reboots and rollouts wait for it. It launches no repair: a node that was down catches up through the table
-//! comparison that Garage runs automatically. [`step`] decides whether the nodes have caught up, and `verdicts` what may go down.
+//! Rolling reboots and rollouts wait for it. A node that was down catches up through the table comparison that Garage runs
+//! automatically, or through one that `evidence` launches. [`step`] decides whether the nodes have caught up, and `verdicts` what may go down.
 
 mod catch_up;
+pub(crate) mod evidence;
 pub mod faults;
 pub(crate) mod majority;
 mod placement;
+mod queues;
 #[cfg(test)]
 mod tests;
 pub(crate) mod verdicts;
@@ -25,6 +27,8 @@ use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
 pub(crate) use placement::shared_machine;
+pub use queues::QueueWatch;
+pub(crate) use queues::verified_at;
 
 pub use crate::compat::items::disruption::Step;
 pub use crate::compat::items::is_judged;
@@ -116,27 +120,33 @@ pub(crate) fn step_with_causes(
         }
     };
     let (record, waits) = catch_up::update(input, facts, previous);
-    let condition = if let Some(why) = blocking_operation(input, facts) {
-        no(Reason::PreconditionsNotMet, why)
-    } else if let Some(why) = first_unavailable(input, facts) {
-        no(Reason::NodeAway, why)
-    } else if let Some(why) = unasked(facts) {
-        Condition::unknown(Reason::NotObserved, why)
-    } else if let Some((id, fault)) = catch_up::lacking(facts) {
-        no(Reason::BlocksMissing, fault.of(id))
-    } else if record.phase == Phase::CaughtUp {
-        let all = facts.storage.len();
-        let message = format!(
-            "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
-             not wipe a disk based on this condition, because it does not verify redundancy{}{}",
-            if facts.federated && !facts.garage.other_sites.is_coordinated { NOT_COORDINATED } else { "" },
-            unread_counters(facts, failed_reads).unwrap_or_default()
-        );
-        Condition::yes(Reason::AllCaughtUp, message)
-    } else {
-        no(Reason::CatchingUp, catching_up(&record, &waits))
-    };
+    let condition = obstacle(input, facts).unwrap_or_else(|| match record.phase {
+        Phase::CaughtUp => caught_up(facts, failed_reads),
+        _ => no(Reason::CatchingUp, catching_up(facts, input.timings, &record, &waits)),
+    });
     DisruptionDecision { record: Some(record), condition, wake_after: waits.wake_after }
+}
+
+/// What forbids a stop, however far the nodes have caught up.
+fn obstacle(input: &Input<'_>, facts: &Facts<'_>) -> Option<Condition> {
+    blocking_operation(input, facts)
+        .map(|why| Condition::no(Reason::PreconditionsNotMet, why))
+        .or_else(|| first_unavailable(input, facts).map(|why| Condition::no(Reason::NodeAway, why)))
+        .or_else(|| unasked(facts).map(|why| Condition::unknown(Reason::NotObserved, why)))
+        .or_else(|| {
+            catch_up::lacking(facts).map(|(id, fault)| Condition::no(Reason::BlocksMissing, fault.of(id)))
+        })
+}
+
+fn caught_up(facts: &Facts<'_>, failed_reads: &FailedReads) -> Condition {
+    let all = facts.storage.len();
+    let message = format!(
+        "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
+         not wipe a disk based on this condition, because it does not verify redundancy{}{}",
+        if facts.federated && !facts.garage.other_sites.is_coordinated { NOT_COORDINATED } else { "" },
+        unread_counters(facts, failed_reads).unwrap_or_default()
+    );
+    Condition::yes(Reason::AllCaughtUp, message)
 }
 
 /// The state of a member whose hold is in progress, as the end of a sentence.
@@ -203,21 +213,25 @@ fn unread_counters(facts: &Facts<'_>, failed_reads: &FailedReads) -> Option<Stri
     ))
 }
 
-fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
-    let who = match record.node_id {
+fn who_is_behind(record: &Disruption) -> String {
+    match record.node_id {
         Some(id) => format!(
             "storage node {} is new, has restarted or has missed writes, so it may still be catching up",
             id.short()
         ),
         None => "it is not yet known whether every storage node has the latest writes".to_owned(),
-    };
+    }
+}
+
+fn catching_up(facts: &Facts<'_>, timings: &Timings, record: &Disruption, waits: &catch_up::Waits) -> String {
+    let who = who_is_behind(record);
     let what = match record.phase {
         Phase::Away | Phase::Hashing => "the nodes have not finished hashing their tables",
         Phase::Comparing => "the nodes are comparing their tables",
         Phase::Fetching | Phase::CaughtUp => "the nodes are checking their blocks",
     };
-    match (waits.until, waits.node) {
-        (Some(until), _) => format!("{who}: {what}, at least until {until}"),
+    match (waits.until.and(catch_up::earliest(facts, timings, record, waits)), waits.node) {
+        (Some(until), _) => format!("{who}: {what}, and the wait lasts at least until {until}"),
         (None, Some(id)) => format!("{who}: {what}; waiting for node {}", id.short()),
         (None, None) => format!("{who}: {what}"),
     }

@@ -163,7 +163,9 @@ fn verifying(evaluation: &Evaluation<'_>) -> String {
     }
     match (evaluation.quiet_end(), evaluation.evidence.pause_until) {
         (Some(end), _) if evaluation.verification.phase == Phase::Settling => {
-            format!("{phase}: the quiet period ends at {end}")
+            let earlier =
+                evaluation.early_end().and_then(|it| it.as_ref().err()).map(|why| format!("; {why}"));
+            format!("{phase}: the quiet period ends at {end}{}", earlier.unwrap_or_default())
         }
         (_, Some(until)) if evaluation.evidence.node_stage == Some(NodeStage::Pause) => {
             format!("{phase}: {} ends at {until}", evaluation.describe_stage())

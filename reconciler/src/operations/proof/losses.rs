@@ -32,13 +32,13 @@ impl Loss {
 }
 
 /// Whether the size of a file system changed by more than `1 / parts`.
-fn resized(then: Option<i64>, now: Option<i64>, parts: u64) -> bool {
+pub(crate) fn resized(then: Option<i64>, now: Option<i64>, parts: u64) -> bool {
     matches!((then, now), (Some(then), Some(now)) if then.abs_diff(now) > then.unsigned_abs() / parts)
 }
 
 /// A size change of up to `1 / OTHER_SIZE` does not indicate another file system. ZFS datasets share their pool's free
 /// space, so writing to one shrinks the others, by a gigabyte per second or more.
-const OTHER_SIZE: u64 = 20;
+pub(crate) const OTHER_SIZE: u64 = 20;
 
 /// Whether the node has new table errors. Its syncs fail only if it reaches too few peers, and its own writes only if its
 /// metadata disk is full.

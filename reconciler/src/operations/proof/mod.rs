@@ -54,6 +54,7 @@ pub use expiry::{EXPIRES_AFTER, has_expired};
 pub use facts::{Facts, NodeFacts};
 pub use federation::hold_down;
 pub use launch::{LaunchOutcome, after_launch};
+pub(crate) use losses::{OTHER_SIZE, resized};
 pub use merge::{Merged, merge};
 pub use metadata_loss::is_same_database;
 pub use next_look::next_look;
@@ -61,6 +62,7 @@ pub use site::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site
 pub use spent::Spent;
 pub use timings::{GARAGE_START_SYNC_SECONDS, Timings};
 pub use topology::{Difference, difference, topology_hash};
+pub(crate) use turns::MAX_LAUNCHES;
 pub use workers::{REPAIRED_TABLES, Repair, Resync, Tables, Workers};
 
 use crate::act::Action;
@@ -139,14 +141,18 @@ pub fn step(
     now: Time,
     settings: &Settings,
 ) -> ProofDecision {
-    step_with_causes(site, garage, &FailedReads::default(), previous, now, settings)
+    step_with_causes(site, garage, &FailedReads::default(), None, previous, now, settings)
 }
+
+/// P53: whether the quiet period has nothing left to wait for. The error says what would end it earlier.
+pub(crate) type EarlyEnd = Result<(), String>;
 
 /// As [`step`], with messages that say why a read has failed.
 pub(crate) fn step_with_causes(
     site: &Site,
     garage: &GarageView,
     failed_reads: &FailedReads,
+    early_end: Option<EarlyEnd>,
     previous: Option<&Redundancy>,
     now: Time,
     settings: &Settings,
@@ -178,6 +184,7 @@ pub(crate) fn step_with_causes(
         };
     }
     let mut evaluation = turns::Evaluation::new(&facts, failed_reads, settings, previous, coordination);
+    evaluation.early_end = early_end;
     evaluation.note_expiry(previous);
     evaluation.start();
     evaluation.apply_losses();

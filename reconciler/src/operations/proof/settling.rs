@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::status::{Evidence, Phase, Time};
 
+use super::EarlyEnd;
 use super::facts::{Facts, NodeFacts};
 use super::turns::{Evaluation, Flow};
 
@@ -44,6 +45,15 @@ impl Evaluation<'_> {
     fn comparison(&self) -> i64 {
         let needed = self.compares_all() || self.facts.remote().next().is_some();
         if needed { self.timings.anti_entropy } else { 0 }
+    }
+
+    /// P53: empty queues do not show what a table sync has yet to deliver, or what a node without a role has yet to hand over.
+    pub(super) fn early_end(&self) -> Option<&EarlyEnd> {
+        let needs_timers = self.facts.federated
+            || self.compares_all()
+            || self.evidence.sync_metrics_unread == Some(true)
+            || self.facts.site.needed_since.is_some();
+        self.early_end.as_ref().filter(|_| !needs_timers)
     }
 
     /// The expected end of the running quiet period.
@@ -113,6 +123,10 @@ impl Evaluation<'_> {
             return Flow::Wait;
         };
         if elapsed < self.comparison() {
+            return Flow::Wait;
+        }
+        if self.early_end().is_some_and(Result::is_ok) {
+            self.verified();
             return Flow::Wait;
         }
         // Each node has started a sync since then. All are idle now, so those syncs have finished.

@@ -11,12 +11,12 @@ use super::databases::Databases;
 use super::facts::Facts;
 use super::federation::Coordinated;
 use super::timings::Timings;
-use super::{ProofDecision, Settings, condition, progress};
+use super::{EarlyEnd, ProofDecision, Settings, condition, progress};
 use crate::act::Action;
 use crate::observe::FailedReads;
 
 /// Launches that a stage may use.
-pub(super) const MAX_LAUNCHES: i32 = 3;
+pub(crate) const MAX_LAUNCHES: i32 = 3;
 
 /// The state of one evaluation: the facts, the working copy of the proof, and notes for the condition.
 #[derive(Debug)]
@@ -38,6 +38,7 @@ pub(super) struct Evaluation<'a> {
     pub(super) missed_before: BTreeMap<NodeId, i64>,
     /// The record of each node's metadata database.
     pub(super) databases: Databases,
+    pub(super) early_end: Option<EarlyEnd>,
 }
 
 /// Findings that appear in the condition but are not otherwise stored.
@@ -95,6 +96,7 @@ impl<'a> Evaluation<'a> {
             coordination,
             actions: Vec::new(),
             notes: Notes::default(),
+            early_end: None,
             databases: Databases::follow(facts, previous),
             unscrubbed: progress::unscrubbed(facts, previous),
             missed_before: previous

@@ -207,6 +207,24 @@ pub(crate) fn plan(
     }
 }
 
+/// N171: gives clients to the members that wait only for a push of the keys, when other evidence shows that they have them.
+pub(crate) fn admit(kubernetes: &KubernetesView, seen: &Seen, now: Timestamp) -> Vec<Action> {
+    let is_connected = |run: &Incarnation| {
+        seen.get(run).is_some_and(|it| it.serves && now.duration_since(it.since) >= FILLED)
+    };
+    unadmitted(kubernetes).filter(|(_, run)| is_connected(run)).map(|(pod, _)| send(pod, true)).collect()
+}
+
+/// The running members whose process has not been given clients.
+pub(crate) fn without_clients(kubernetes: &KubernetesView, memory: &Memory) -> impl Iterator<Item = NodeId> {
+    unadmitted(kubernetes).filter_map(|(_, run)| memory.identities.get(&run).copied())
+}
+
+fn unadmitted(kubernetes: &KubernetesView) -> impl Iterator<Item = (&Pod, Incarnation)> {
+    let pods = kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod) && !is_admitted(pod));
+    pods.filter_map(|pod| Some((pod, identity::incarnation(pod)?)))
+}
+
 /// Whether clients were sent to this very process. A Pod keeps its label when its Node reboots.
 fn is_admitted(pod: &Pod) -> bool {
     is_sent_to(pod)

@@ -43,6 +43,16 @@ fn of_pods(view: &KubernetesView) -> impl Iterator<Item = (&Pod, Option<RunningC
     released.filter_map(|pod| Some((pod.as_ref(), Source::of(pod.spec.as_ref()?)?.config(view))))
 }
 
+/// The shortest RPC timeout that a Pod runs with, in seconds. `None` unless every configuration can be read.
+pub(crate) fn shortest_rpc_timeout(view: &KubernetesView) -> Option<i64> {
+    const GARAGE_DEFAULT: i64 = 300;
+    let of = |pod: &Pod| match setting(Source::of(pod.spec.as_ref()?)?.text(view)?, "rpc_timeout_msec") {
+        Some(millis) => Some(millis.parse::<i64>().ok()? / 1000),
+        None => Some(GARAGE_DEFAULT),
+    };
+    of_pods(view).map(|(pod, _)| of(pod)).min()?
+}
+
 fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
     cluster.status.as_ref()?.running_config.as_ref()
 }

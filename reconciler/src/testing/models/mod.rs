@@ -15,6 +15,7 @@
 //! | `refill` | `refill::step` on `status.nodeLocalService` and the layout | never both identities in the layout, never neither; one apply of ours |
 //! | `replace_disk` | the request, the record and the claims of a disk replacement | no old volume is erased, no used one is started on; it ends or asks |
 //! | `rollouts` | `rollout::step` on `status.memberRollout` | never two members down at once, or lacking what was written; each gets the change |
+//! | `catch_up` | `evidence::step` and the early end of a proof | no earlier "yes" while a stop would fail clients, or while a row or a file is missing |
 //! | rotation, in `certs/src/model.rs` | the stored state, its steps, the bundles, whether a certificate still fits | what is served is trusted at every moment; a rotation ends |
 //!
 //! `cargo test --workspace --lib -- model --nocapture` prints how many states each model explored. `HOLDFAST_MODEL_FAULTS` and
@@ -24,6 +25,7 @@
 #![allow(clippy::large_enum_variant, clippy::match_same_arms, clippy::option_option)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod catch_up;
 mod federation;
 mod hold;
 mod lease;

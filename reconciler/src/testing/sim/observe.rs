@@ -278,7 +278,7 @@ fn health(g: &Garage, at: usize) -> Health {
 }
 
 /// The workers of each repaired table that the proof reads, by their names in Garage.
-pub(super) const TABLE_WORKERS: [[&str; 3]; 5] = [
+pub(crate) const TABLE_WORKERS: [[&str; 3]; 5] = [
     ["bucket_v2 Merkle", "bucket_v2 sync", "bucket_v2 queue"],
     ["object Merkle", "object sync", "object queue"],
     ["version Merkle", "version sync", "version queue"],

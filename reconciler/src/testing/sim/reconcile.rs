@@ -25,6 +25,7 @@ use crate::decision::federation::FederationInput;
 use crate::decision::gateways::{GatewayInput, GatewayView};
 use crate::decision::guards::Guards;
 use crate::decision::{self, Answers, Decision, DryRun, Input, Need, Undecided};
+use crate::garage::Pages;
 use crate::garage::ledger::Stored;
 use crate::observe::{BlockErrors, FailedReads, Observation, Partition, PeerView, WorkerState, evaluate};
 use crate::operations::federation::probe::Probe;
@@ -38,6 +39,7 @@ use crate::{site, status};
 pub(crate) struct Scene {
     pub observation: Observation,
     pub failed_reads: FailedReads,
+    pub pages: Pages,
     pub memory: site::Memory,
     pub timings: Timings,
     pub guards: Guards,
@@ -62,6 +64,7 @@ impl Scene {
         Input {
             observation: &self.observation,
             failed_reads: &self.failed_reads,
+            pages: &self.pages,
             stored: &self.stored,
             settings: &self.settings,
             timings: self.timings.clone(),
@@ -145,6 +148,7 @@ impl World {
             memory: self.memory(&observation),
             observation,
             failed_reads: FailedReads::default(),
+            pages: Pages::new(),
             timings: Timings::default(),
             guards: Guards::default(),
             gateways: None,

@@ -1,0 +1,104 @@
+//! N170: notes every event other than the outage of a single node.
+
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::disruption::run_hash;
+use holdfast_crds::reports::status::NodeLocalService;
+
+use super::Signals;
+use super::record::{Doubt, History};
+use crate::observe::evaluate::Room;
+use crate::operations::disruption::{Input, catch_up};
+use crate::operations::proof::{Facts, OTHER_SIZE, resized};
+
+/// The recorded size of a file system follows a change of more than `1 / DRIFT`.
+const DRIFT: u64 = 100;
+
+impl History {
+    pub(super) fn doubt(&mut self, doubt: Doubt, applies: bool) {
+        self.doubts.extend(applies.then_some(doubt));
+    }
+
+    /// Notes what is known even while Garage does not answer.
+    pub(super) fn note_site(&mut self, input: &Input<'_>, signals: &Signals<'_>) {
+        self.doubt(Doubt::Hold, input.service.is_some_and(NodeLocalService::is_under_way));
+        self.doubt(Doubt::Mode, signals.has_other_mode);
+        self.doubt(Doubt::Metadata, signals.suspects_metadata || signals.has_older_database);
+    }
+
+    pub(super) fn note_nodes(&mut self, facts: &Facts<'_>, signals: &Signals<'_>) {
+        let roles = &facts.core.layout.roles;
+        self.nodes.retain(|id, _| roles.contains_key(id));
+        self.away.retain(|id| roles.contains_key(id));
+        for id in roles.keys().filter(|id| facts.storage.contains(id) || signals.pages.contains_key(id)) {
+            let has_restarted = self.note_process(facts, *id);
+            self.note_counters(facts, signals, *id);
+            if facts.storage.contains(id) {
+                self.note_disks(facts, *id);
+                let is_in_same_pod = facts.site.pods.get(id).is_some_and(|pod| pod.restarts > 0);
+                self.doubt(Doubt::Crash, signals.is_rolling_out && has_restarted && is_in_same_pod);
+                // A node that has just started may be the one that reports who is up.
+                self.away.extend((has_restarted || !facts.up(*id) && !facts.answers(*id)).then_some(*id));
+            }
+        }
+        self.doubt(Doubt::SeveralAway, self.away.len() > 1);
+        self.doubt(Doubt::BlockErrors, catch_up::lacking(facts).is_some());
+        // A new site has no block that it could have lost before.
+        let is_empty = |id| signals.pages.get(id).is_some_and(|page| !page.has_references);
+        if !facts.storage.is_empty()
+            && facts.storage.iter().all(is_empty)
+            && self.doubts.remove(&Doubt::Unobserved)
+        {
+            self.doubts.insert(Doubt::Layout);
+        }
+    }
+
+    /// Returns whether the node has restarted.
+    fn note_process(&mut self, facts: &Facts<'_>, id: NodeId) -> bool {
+        let node = self.nodes.entry(id).or_default();
+        let Some(process) = facts.site.pods.get(&id).map(|pod| run_hash(&pod.uid, pod.restarts, "")) else {
+            return false;
+        };
+        if node.process.replace(process.clone()).is_none_or(|before| before == process) {
+            return false;
+        }
+        // The process between two restarts may have received references that no observation has counted.
+        node.must_store |= node.has_restarted;
+        node.has_restarted = true;
+        (node.refused, node.key_changes, node.references_received, node.bytes_written) = (0, 0, 0, Some(0));
+        true
+    }
+
+    fn note_counters(&mut self, facts: &Facts<'_>, signals: &Signals<'_>, id: NodeId) {
+        let Some(page) = signals.pages.get(&id) else { return };
+        let node = self.nodes.entry(id).or_default();
+        // A lower count is that of a new process, which the status of its Pod does not show yet.
+        let has_risen = |then: &mut u64, now: u64| std::mem::replace(then, now) != now && now > 0;
+        node.bytes_written.get_or_insert(page.bytes_written);
+        let has_received = has_risen(&mut node.references_received, page.references_received);
+        node.must_store |= has_received;
+        // One observation can miss a check that moves from the deferred worker to the queue.
+        let is_empty = !page.has_checks && facts.workers(id).is_some_and(|it| it.resync.nothing_deferred());
+        node.seen_empty =
+            if node.must_store && is_empty && !has_received { node.seen_empty.min(1) + 1 } else { 0 };
+        self.keys_changed |= has_risen(&mut node.key_changes, page.key_changes);
+        let was_refused = has_risen(&mut node.refused, page.refused.to(facts.storage.iter().copied()));
+        self.doubt(Doubt::RefusedWrite, was_refused);
+    }
+
+    fn note_disks(&mut self, facts: &Facts<'_>, id: NodeId) {
+        let Some(seen) = facts.node(id) else { return };
+        let node = self.nodes.entry(id).or_default();
+        let mut is_other = false;
+        for (then, now) in [
+            (&mut node.data_total, seen.incarnation.data_total),
+            (&mut node.metadata_total, seen.incarnation.metadata_total),
+        ] {
+            is_other |= resized(*then, now, OTHER_SIZE);
+            if then.is_none() || resized(*then, now, DRIFT) {
+                *then = now;
+            }
+        }
+        self.doubt(Doubt::FileSystem, is_other);
+        self.doubt(Doubt::FullDisk, matches!(seen.room, Room::None(_)));
+    }
+}

@@ -1,0 +1,168 @@
+//! `status.catchUp`. It holds no counter that clients raise, so a busy site costs no status write.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Not;
+
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::spec::CatchUp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::operations::disruption::QueueWatch;
+
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Record {
+    pub(crate) queues: QueueWatch,
+    /// Absent on a site that needs every node.
+    pub(crate) history: Option<History>,
+    /// Since when `DisruptionAllowed` has not been True.
+    pub(crate) withheld_since: Option<Time>,
+}
+
+impl Record {
+    /// The stored record; `None` unless the spec asks for evidence. One of another release counts as empty, so the timers apply.
+    pub(crate) fn of(cluster: &Value) -> Option<Self> {
+        (CatchUp::of(cluster) == CatchUp::Evidence)
+            .then(|| Self::deserialize(&cluster["status"][CatchUp::FIELD]).unwrap_or_default())
+    }
+
+    /// The record after every node has accepted the launch of its round.
+    pub(crate) fn launched(mut self, now: Time) -> Self {
+        if let Some(round) = self.history.as_mut().and_then(|it| it.round.as_mut()) {
+            (round.stage, round.stage_since) = (Stage::Syncing, now);
+        }
+        self
+    }
+}
+
+/// What has happened since the site last caught up.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct History {
+    /// A copy of `status.disruption.disturbedAt`. It differs after a release that does not keep this record.
+    pub(crate) disturbed_at: Option<Time>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) doubts: BTreeSet<Doubt>,
+    /// The nodes that were down or have restarted since all were last up together.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) away: BTreeSet<NodeId>,
+    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    /// A disturbance was observed, so a round may be launched.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) needs_round: bool,
+    /// The launches since a round last ended.
+    pub(crate) launches: i32,
+    /// The rounds that have ended since a node was last absent.
+    pub(crate) rounds: i32,
+    pub(crate) round: Option<Round>,
+    /// A key, bucket, alias or token may have changed since `push` began, or since the last one did.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) keys_changed: bool,
+    pub(crate) push: Option<Push>,
+}
+
+/// N170: an event after which an acknowledged write may be on fewer than two disks. The order is that of relevance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) enum Doubt {
+    Metadata,
+    Hold,
+    FileSystem,
+    FullDisk,
+    Crash,
+    RefusedWrite,
+    BlockErrors,
+    Mode,
+    Layout,
+    Unobserved,
+    SeveralAway,
+}
+
+impl Doubt {
+    pub(super) const fn cause(self) -> &'static str {
+        match self {
+            Self::Metadata => "a node may have lost metadata",
+            Self::Hold => "a member was held or replaced",
+            Self::FileSystem => "the size of a file system has changed",
+            Self::FullDisk => "a disk was full",
+            Self::Crash => "a member restarted in its Pod during a rollout",
+            Self::RefusedWrite => "a node has refused a write",
+            Self::BlockErrors => "a node has reported a missing block",
+            Self::Mode => "a node runs or ran with another consistencyMode than consistent",
+            Self::Layout => "the layout is new or has changed",
+            Self::Unobserved => "the site has not caught up since spec.catchUp took effect",
+            Self::SeveralAway => "several nodes were down or restarted at once",
+        }
+    }
+
+    /// Whether every missing block is in a queue after a round. A node queues none for the references that it already had.
+    pub(super) const fn shows_in_queues(self) -> bool {
+        matches!(self, Self::RefusedWrite | Self::BlockErrors | Self::Mode | Self::Layout | Self::SeveralAway)
+    }
+}
+
+/// One storage node or gateway at the last observation.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Node {
+    pub(crate) process: Option<String>,
+    pub(crate) data_total: Option<i64>,
+    pub(crate) metadata_total: Option<i64>,
+    pub(crate) refused: u64,
+    pub(crate) key_changes: u64,
+    pub(crate) references_received: u64,
+    /// The bytes that it had stored when the wait began.
+    pub(crate) bytes_written: Option<u64>,
+    /// It may have received references without their blocks since a stop was last allowed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) must_store: bool,
+    /// The successive observations of its empty queue since it last received any, up to two.
+    pub(crate) seen_empty: u8,
+    /// It has restarted since a stop was last allowed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_restarted: bool,
+    /// When its peers first heard it after its last outage.
+    pub(crate) returned_at: Option<Time>,
+}
+
+/// N168: one tables repair on every storage node.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Round {
+    pub(crate) began_at: Time,
+    pub(crate) stage: Stage,
+    pub(crate) stage_since: Time,
+    /// The nodes that have completed the stage.
+    pub(crate) done: BTreeSet<NodeId>,
+    /// The failed calls and the table workers' errors of all nodes, apart from timeouts.
+    pub(crate) failures: u64,
+    /// The calls to each storage node that have timed out.
+    pub(crate) timeouts: BTreeMap<NodeId, u64>,
+    /// Every node has the keys that any had when the round began.
+    pub(crate) has_keys: bool,
+    /// The rest of N169 was observed too.
+    pub(crate) allows_stop: bool,
+    pub(crate) empty_since: Option<Time>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    Hashing,
+    Syncing,
+    /// Each node was idle once. That can also be the instant between two syncs.
+    Confirming,
+    Ended,
+}
+
+/// The wait for Garage's own sync of keys, buckets, aliases and tokens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Push {
+    pub(crate) since: Time,
+    pub(crate) failures: u64,
+}

@@ -1,0 +1,219 @@
+//! What happens to the site. Unless a fault names a node, clients write through A, and C is the one that suffers.
+
+use super::garage::{Kind, Node, REPAIRED, RPC_TIMEOUT, SKIPPED};
+use super::world::{TICK, World};
+use crate::operations::disruption::evidence::Record;
+
+const A: usize = 0;
+pub(super) const B: usize = 1;
+pub(super) const C: usize = 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Fault {
+    /// The node misses one write, and a client stores a block after its return if the write had one.
+    Outage(usize, Kind),
+    /// The same between two observations.
+    QuickRestart,
+    /// G35. The write waits on the old connection.
+    VanishedPod(Kind),
+    /// A dies with the third copy of a write, which no counter shows.
+    SenderDies,
+    /// A write to a node that was never away times out.
+    Timeout,
+    ReturnsReadOnly,
+    /// The process that received the references is not observed.
+    ReturnsReadOnlyTwice,
+    /// The sender of the refused write then restarts.
+    TurnsReadOnly,
+    /// A write with a single copy is acknowledged, and the mode is then changed back.
+    DangerousMode,
+    /// Two nodes lose the file that they had not flushed.
+    PowerCut,
+    EmptiedDuringHold,
+    OtherFileSystem,
+    OlderBackup,
+    /// The data disk is emptied while no record is kept.
+    EmptiedUnrecorded,
+    FullDisk,
+    /// With `true`, the sync that the new layout starts misses the new node.
+    NewIdentity(bool),
+    /// A block is on no node, and an administrator retries its error (G14).
+    RetriedError,
+    CrashOnNewVersion,
+    SlowHashing,
+    SlowSync,
+    SlowDeferredWorker,
+    FlakyLink,
+    OperatorDies,
+    PagesClosed,
+    NoClients,
+    /// Files vanish, and a proof is requested. With `true`, one of them still has its check queued.
+    Proof(bool),
+}
+
+impl World {
+    fn outage(&mut self, x: usize, meanwhile: impl FnOnce(&mut Self)) {
+        self.garage.nodes[x].is_down = true;
+        meanwhile(self);
+        self.pass(TICK);
+        self.garage.start(x);
+    }
+
+    fn write(&mut self, kind: Kind) {
+        self.garage.write(kind, A, &[]);
+    }
+
+    /// An outage of C that leaves every queue empty, followed by another problem.
+    fn after_outage(&mut self, problem: impl FnOnce(&mut Self, i64)) {
+        self.outage(C, |it| it.write(Kind::Inline));
+        problem(self, self.garage.now + 9 * TICK);
+    }
+
+    #[allow(clippy::too_many_lines)]
+    pub(super) fn suffer(&mut self, fault: Fault) {
+        let empty = |it: &mut Self| it.garage.nodes[C].files.clear();
+        match fault {
+            Fault::Outage(x, kind) => {
+                self.outage(x, |it| it.write(kind));
+                if kind == Kind::Block {
+                    self.write(kind);
+                }
+            }
+            Fault::QuickRestart => {
+                self.garage.write(Kind::Inline, A, &[C]);
+                self.garage.start(C);
+            }
+            Fault::VanishedPod(kind) => {
+                self.garage.start(C);
+                let (now, nodes) = (self.garage.now, &mut self.garage.nodes);
+                nodes[C].unreachable_until = now + 75;
+                (nodes[A].push_hangs_until, nodes[B].push_hangs_until) =
+                    (now + RPC_TIMEOUT, now + RPC_TIMEOUT);
+                self.write(kind);
+            }
+            Fault::SenderDies => {
+                self.garage.write(Kind::Inline, A, &[C]);
+                self.garage.start(A);
+            }
+            Fault::Timeout => {
+                self.garage.write(Kind::Inline, B, &[A]);
+                self.garage.in_flight.push((self.garage.now, B, A));
+                self.garage.advance(0);
+            }
+            Fault::ReturnsReadOnly => {
+                self.pass_until_reachable();
+                self.outage(C, |it| it.write(Kind::Block));
+                self.garage.nodes[C].is_read_only = true;
+            }
+            Fault::ReturnsReadOnlyTwice => {
+                self.suffer(Fault::ReturnsReadOnly);
+                self.garage.sync(A, &REPAIRED, None);
+                self.garage.start(C);
+            }
+            Fault::TurnsReadOnly => {
+                self.pass_until_reachable();
+                self.garage.nodes[C].is_read_only = true;
+                self.write(Kind::Block);
+                self.pass(TICK);
+                self.garage.start(A);
+            }
+            Fault::DangerousMode => {
+                self.garage.is_dangerous = true;
+                self.garage.write(Kind::Block, A, &[B, C]);
+                self.outage(A, |_| ());
+                self.garage.is_dangerous = false;
+                self.write(Kind::Block);
+            }
+            Fault::PowerCut => {
+                let item = self.garage.write(Kind::Block, A, &[]);
+                for x in [B, C] {
+                    self.garage.nodes[x].files.remove(&item);
+                    self.garage.start(x);
+                }
+            }
+            Fault::EmptiedDuringHold => {
+                self.is_held = true;
+                self.outage(C, empty);
+                self.is_held = false;
+            }
+            Fault::OtherFileSystem => {
+                self.outage(C, empty);
+                self.garage.nodes[C].disk += 1;
+                self.pass(TICK);
+            }
+            Fault::OlderBackup => {
+                self.suspects_metadata = true;
+                self.outage(C, empty);
+                self.suspects_metadata = false;
+            }
+            Fault::EmptiedUnrecorded => {
+                self.edit(|status| status.evidence = Record::default());
+                self.outage(C, empty);
+            }
+            Fault::FullDisk => {
+                self.garage.nodes[C].is_full = true;
+                self.outage(B, |it| it.write(Kind::Block));
+                self.garage.nodes[C].is_full = false;
+                self.write(Kind::Block);
+            }
+            Fault::NewIdentity(is_missed) => {
+                self.outage(C, |it| {
+                    it.garage.nodes[C] =
+                        Node { identity: it.garage.nodes[C].identity, is_down: true, ..Node::default() }
+                });
+                self.garage.nodes[C].identity += 1;
+                self.garage.layout += 1;
+                for x in [A, B] {
+                    self.garage.sync(x, &[REPAIRED, SKIPPED].concat(), is_missed.then_some(C));
+                }
+            }
+            Fault::RetriedError => {
+                self.outage(C, |_| ());
+                let (item, now) = ((Kind::Block, 0), self.garage.now);
+                self.garage.nodes.iter_mut().for_each(|node| node.files.retain(|it| *it != item));
+                self.garage.nodes[A].queue.insert(item, now);
+                self.pass(TICK);
+                self.garage.nodes[A].errors.clear();
+                self.garage.nodes[A].queue.insert(item, now + RPC_TIMEOUT);
+            }
+            Fault::CrashOnNewVersion => {
+                self.is_rolling_out = true;
+                self.garage.start(C);
+                (self.garage.nodes[C].restarts, self.unstable_until) = (1, self.garage.now + 600);
+            }
+            Fault::SlowHashing => self
+                .after_outage(|it, end| it.garage.nodes.iter_mut().for_each(|node| node.hashes_until = end)),
+            Fault::SlowSync => self.after_outage(|it, _| it.garage.sync_seconds = 6 * TICK),
+            Fault::SlowDeferredWorker => {
+                self.outage(C, |it| {
+                    it.write(Kind::Block);
+                    it.pass(2 * RPC_TIMEOUT);
+                });
+                self.garage.nodes[C].defers_until = self.garage.now + 9 * TICK;
+            }
+            Fault::FlakyLink => self.after_outage(|it, _| it.garage.flaky = Some(C)),
+            Fault::OperatorDies => self.after_outage(|it, _| it.dies_before_launch = true),
+            Fault::PagesClosed => {
+                self.outage(C, |it| it.write(Kind::Block));
+                self.pages_closed_until = self.garage.now + 9 * TICK;
+            }
+            Fault::NoClients => self.after_outage(|it, end| it.without_clients_until = end),
+            Fault::Proof(is_young) => {
+                if is_young {
+                    self.write(Kind::Block);
+                }
+                let node = &mut self.garage.nodes[C];
+                node.forgiven.append(&mut node.files);
+                self.proofs += 1;
+            }
+        }
+        self.reconcile();
+    }
+
+    /// A read-only disk shows only through a write that was meant for it, and a page that was read afterwards.
+    fn pass_until_reachable(&mut self) {
+        while self.garage.nodes[C].unreachable_until.max(self.pages_closed_until) > self.garage.now {
+            self.pass(TICK);
+        }
+    }
+}

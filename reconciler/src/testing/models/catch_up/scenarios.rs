@@ -1,0 +1,198 @@
+//! Single runs of the model, for what the checker does not state: that waits end, what they cost, and what they say.
+
+use holdfast_crds::reports::status::Time;
+use serde_json::json;
+
+use super::faults::{C, Fault};
+use super::garage::Kind;
+use super::world::{Bug, CAUGHT_UP, Status, TICK, World};
+use super::{MISSED_BLOCK, MISSED_UPLOAD};
+use crate::operations::disruption::evidence::Record;
+use crate::operations::disruption::verified_at;
+
+impl World {
+    fn after(fault: Fault) -> Self {
+        let mut world = Self::new(None);
+        world.suffer(fault);
+        world
+    }
+
+    /// The seconds of the model's clock until the test passes.
+    fn until(&mut self, test: impl Fn(&Self) -> bool) -> i64 {
+        let begun = self.garage.now;
+        while !test(self) {
+            assert!(self.garage.now - begun < 4000, "{}: {}", self.reason, self.message);
+            self.pass(TICK);
+        }
+        assert!(self.broken.is_empty() || self.bug.is_some(), "{:?}", self.broken);
+        self.garage.now - begun
+    }
+
+    fn until_reason(&mut self, reason: &str) -> i64 {
+        self.until(|it| it.reason == reason)
+    }
+
+    fn verified_at(&self) -> Option<Time> {
+        verified_at(self.status().proof.as_ref())
+    }
+}
+
+#[test]
+fn one_round_allows_the_next_stop_and_starts_the_wait_for_the_blocks() {
+    let mut world = World::after(MISSED_BLOCK);
+    assert_eq!(world.until_reason("QuorumIntact"), 75);
+    let record = world.status().evidence.clone();
+    for _ in 0..42 {
+        world.garage.write(Kind::Block, 0, &[]);
+        world.pass(TICK);
+        assert_eq!(
+            (world.reason, &world.status().evidence),
+            ("QuorumIntact", &record),
+            "clients cause no status write"
+        );
+    }
+    assert_eq!((world.until_reason("AllCaughtUp"), world.rounds), (45, 1));
+}
+
+#[test]
+fn calls_to_a_vanished_pod_that_time_out_later_do_not_repeat_the_round() {
+    let mut world = World::after(Fault::VanishedPod(Kind::Inline));
+    assert_eq!(world.until_reason("QuorumIntact"), 135);
+    world.until(|it| it.reason != "QuorumIntact");
+    assert_eq!((world.reason, world.rounds, world.garage.in_flight.len()), ("AllCaughtUp", 1, 0));
+}
+
+#[test]
+fn a_round_is_launched_three_times_and_then_the_timers_apply() {
+    let mut world = World::after(Fault::QuickRestart);
+    for _ in 0..20 {
+        world.garage.flaky = Some(C);
+        world.pass(TICK);
+    }
+    assert!(
+        world.message.contains("keep interrupting it") && world.message.contains("at least until"),
+        "{}",
+        world.message
+    );
+    world.until_reason("AllCaughtUp");
+    assert_eq!(world.rounds, 3);
+}
+
+#[test]
+fn no_round_is_launched_at_a_first_observation_in_a_federation_or_over_suspect_metadata() {
+    type Change = fn(&mut World);
+    let cases: [(Change, &str); 4] = [
+        (|it| it.edit(|status| status.evidence = Record::default()), "since spec.catchUp took effect"),
+        // Another release has followed an outage meanwhile.
+        (
+            |it| it.edit(|status| status.disruption.as_mut().unwrap().disturbed_at = None),
+            "since spec.catchUp took effect",
+        ),
+        (|it| it.is_federated = true, "no effect in a federation"),
+        (|it| it.suspects_metadata = true, "may have lost metadata"),
+    ];
+    for (change, says) in cases {
+        let mut world = World::after(MISSED_BLOCK);
+        change(&mut world);
+        world.until(|it| it.message.contains(says));
+        assert!(world.until(|it| it.reason != "CatchingUp") >= 1390, "{says}");
+        assert_eq!(world.rounds, 0, "{says}");
+    }
+}
+
+#[test]
+fn a_site_without_a_status_gets_a_round_only_if_it_is_empty() {
+    for is_empty in [false, true] {
+        let mut world = World::new(None);
+        world.garage.acknowledged.retain(|_| !is_empty);
+        world.garage.nodes.iter_mut().for_each(|node| node.rows.retain(|_| !is_empty));
+        world.edit(|status| *status = Status::default());
+        world.reconcile();
+        assert_eq!((world.until_reason("AllCaughtUp") < 1390, world.rounds), (is_empty, is_empty.into()));
+    }
+}
+
+#[test]
+fn a_link_that_keeps_failing_gets_six_rounds_until_the_next_outage() {
+    let mut world = World::after(MISSED_BLOCK);
+    for _ in 0..10 {
+        (0..8).for_each(|_| world.pass(TICK));
+        world.garage.write(Kind::Block, 0, &[]);
+        world.suffer(Fault::Timeout);
+    }
+    assert_eq!(world.rounds, 6);
+    world.suffer(MISSED_BLOCK);
+    assert_eq!(world.until_reason("QuorumIntact"), 75);
+}
+
+/// After a hold, no round delivers the write either.
+#[test]
+fn a_write_that_is_missed_during_the_tables_turns_keeps_the_quiet_period() {
+    for is_missed in [false, true] {
+        let mut world = World::after(Fault::EmptiedDuringHold);
+        world.pass(TICK);
+        world.suffer(Fault::Proof(false));
+        world.pass(TICK);
+        if is_missed {
+            world.suffer(Fault::Timeout);
+        }
+        assert_eq!(world.until(|it| it.verified_at().is_some()) > 670, is_missed);
+    }
+}
+
+#[test]
+fn a_queue_that_looks_empty_once_does_not_excuse_a_read_only_disk() {
+    for reconciles in 0..6 {
+        let mut world = World::after(Fault::SlowDeferredWorker);
+        (0..reconciles).for_each(|_| world.pass(TICK));
+        world.suffer(Fault::ReturnsReadOnly);
+        world.until_reason("BlocksMissing");
+    }
+}
+
+#[test]
+fn a_doubt_ends_when_the_site_has_caught_up() {
+    let mut world = World::after(Fault::EmptiedDuringHold);
+    assert!(world.until_reason("AllCaughtUp") >= 1390);
+    world.suffer(MISSED_BLOCK);
+    assert_eq!(world.until_reason("QuorumIntact"), 75);
+}
+
+#[test]
+fn a_proof_ends_early_on_an_idle_site_but_not_after_missed_writes() {
+    let mut world = World::after(MISSED_UPLOAD);
+    world.until_reason("AllCaughtUp");
+    world.suffer(Fault::Proof(false));
+    assert!(world.until(|it| it.verified_at().is_some()) < 670);
+    world.suffer(Fault::Timeout);
+    assert!(world.until(|it| it.verified_at().is_some()) >= 1390);
+}
+
+/// The site has no block, whose check would outlast Garage's periodic sync.
+#[test]
+fn a_new_identity_has_the_skipped_tables_unless_their_sync_has_failed() {
+    for (is_missed, bug, is_early) in
+        [(false, None, true), (true, None, false), (true, Some(Bug::IgnoreFailedRefill), true)]
+    {
+        let mut world = World::new(bug);
+        world.garage.acknowledged.clear();
+        world.garage.nodes.iter_mut().for_each(|node| node.rows.clear());
+        world.garage.write(Kind::Upload, 0, &[]);
+        world.suffer(Fault::NewIdentity(is_missed));
+        assert_eq!(world.until_reason("AllCaughtUp") < 720, is_early, "{is_missed} {bug:?}");
+        assert_eq!(world.broken.contains(CAUGHT_UP), bug.is_some());
+    }
+}
+
+#[test]
+fn every_record_is_read_back_and_one_of_another_release_counts_as_empty() {
+    let read =
+        |mode: &str, record| Record::of(&json!({"spec": {"catchUp": mode}, "status": {"catchUp": record}}));
+    let mut world = World::after(Fault::VanishedPod(Kind::KeyDeletion));
+    world.until(|it| {
+        assert_eq!(read("Evidence", json!(it.status().evidence)).as_ref(), Some(&it.status().evidence));
+        it.reason == "AllCaughtUp"
+    });
+    assert_eq!(read("Evidence", json!({"history": {"doubts": ["Later"]}})), Some(Record::default()));
+    assert_eq!(read("Later", json!({})), None);
+}
