@@ -38,8 +38,20 @@ pub enum Command {
     /// Validate manifests before you apply them, and find what the operator cannot run.
     Lint(lint::Args),
     // The five below need no Kubernetes.
-    Verify(holdfast_alone::cli::Verify),
-    Replace(holdfast_alone::cli::Replace),
+    #[group(skip)]
+    Verify {
+        #[command(flatten)]
+        waits: holdfast_alone::cli::Waits,
+        #[command(flatten)]
+        args: holdfast_alone::cli::Verify,
+    },
+    #[group(skip)]
+    Replace {
+        #[command(flatten)]
+        waits: holdfast_alone::cli::Waits,
+        #[command(flatten)]
+        args: holdfast_alone::cli::Replace,
+    },
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
     MissingBlocks(holdfast_alone::cli::MissingBlocks),
@@ -180,4 +192,12 @@ pub enum CrdsCommand {
         #[arg(short = 'f', long = "filename", value_name = "FILE", default_value = "-")]
         file: PathBuf,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_command_is_well_formed() {
+        <super::Cli as clap::CommandFactory>::command().debug_assert();
+    }
 }

@@ -52,6 +52,15 @@ pub struct Verify {
     pub output: Option<Output>,
 }
 
+/// The flags of `verify` and `replace` that shorten a proof.
+#[derive(Debug, Clone, Copy, Default, Args)]
+#[non_exhaustive]
+pub struct Waits {
+    /// End the quiet period of the proof as soon as the resync queues of all nodes are empty
+    #[arg(long, display_order = 100)]
+    pub end_early: bool,
+}
+
 /// Show cluster health as reported by each node: roles, free space, queues and errors
 ///
 /// Changes nothing in Garage. Exit codes: 0 all checks passed; 3 a check failed; 1 read error.

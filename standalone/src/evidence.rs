@@ -9,6 +9,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::operations::content::ContentProof;
 use holdfast_crds::reports::status::{Redundancy, Time};
 use holdfast_crds::resources::node::Refill;
+use holdfast_reconciler::operations::disruption::QueueWatch;
 use holdfast_reconciler::operations::proof::{Condition, PreviousCondition};
 use holdfast_terminal::progress::Fetched;
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,9 @@ pub struct Record {
     /// The blocks that each node has fetched since the proof or the replacement began.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fetched: BTreeMap<NodeId, Fetched>,
+    /// The evidence for `--end-early`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) queues: Option<QueueWatch>,
     /// The unfinished replacement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replacing: Option<Replacing>,

@@ -80,10 +80,15 @@ fn variable(name: &str) -> Option<String> {
 
 /// `verify`. Released programs pass the operator's default timings.
 pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
+    verify_with(args, cli::Waits::default(), timings)
+}
+
+/// As [`verify()`], with the flags that shorten the proof.
+pub fn verify_with(args: &cli::Verify, waits: cli::Waits, timings: &Timings) -> ExitCode {
     finish(async {
         let mut screen = Screen::new();
         let ended = tokio::select! {
-            ended = Box::pin(verify::run(args, timings, variable, &mut screen)) => ended,
+            ended = Box::pin(verify::run_with(args, waits, timings, variable, &mut screen)) => ended,
             _ = tokio::signal::ctrl_c() => {
                 let what = "interrupted: a running repair continues in Garage; run the same command to resume the proof";
                 Err((Failure::with(code::INTERRUPTED, what), None))
@@ -107,6 +112,11 @@ pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
 
 /// `replace`.
 pub fn replace(args: &cli::Replace, timings: &Timings) -> ExitCode {
+    replace_with(args, cli::Waits::default(), timings)
+}
+
+/// As [`replace()`], with the flags that shorten the proof.
+pub fn replace_with(args: &cli::Replace, waits: cli::Waits, timings: &Timings) -> ExitCode {
     finish(async {
         // A stopped service restores the worker settings too. SIGHUP keeps its disposition, so that `nohup` works.
         let listen = |kind| {
@@ -121,7 +131,7 @@ pub fn replace(args: &cli::Replace, timings: &Timings) -> ExitCode {
             }
         };
         let mut screen = Screen::new();
-        let ended = Box::pin(replace::run(args, timings, variable, &mut screen, stop)).await;
+        let ended = Box::pin(replace::run_with(args, waits, timings, variable, &mut screen, stop)).await;
         screen.clear();
         print(&ended?)
     })

@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::future::join_all;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::reports::status::Time;
-use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, Secret, is_known_page};
+use holdfast_reconciler::garage::{Client, Counters, Error, Http, NodeInfo, Pages, Secret, is_known_page};
 use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserved, Silence, observe_garage};
 use jiff::Timestamp;
 
@@ -88,6 +88,8 @@ pub struct Observation {
     pub clock: Option<Timestamp>,
     /// Each process's count of failed resync attempts.
     pub(crate) failed_resyncs: BTreeMap<NodeId, u64>,
+    /// What can end a proof early.
+    pub(crate) counters: Pages,
     /// When the observation began.
     pub(crate) begun: (Instant, Time),
     /// Nodes that refused every token for their metrics page.
@@ -168,7 +170,7 @@ pub async fn observe_once(
         join_all(met.iter().map(|(id, one)| async move { (*id, one, page(http, access, one).await) })).await;
     let mut marks = BTreeMap::new();
     let (mut backlogs, mut failed_resyncs) = (BTreeMap::new(), BTreeMap::new());
-    let mut factor = None;
+    let (mut factor, mut counters) = (None, Pages::new());
     let (mut closed, mut reopened) = (BTreeSet::new(), BTreeMap::new());
     let mut unknown_pages = BTreeSet::new();
     for (id, one, page) in pages {
@@ -190,6 +192,7 @@ pub async fn observe_once(
         let mark = page.as_deref().and_then(run::mark);
         backlogs.extend(page.as_deref().and_then(Backlog::read).map(|backlog| (id, backlog)));
         failed_resyncs.extend(page.as_deref().and_then(backlog::failed_resyncs).map(|failed| (id, failed)));
+        counters.extend(page.as_deref().and_then(Counters::read).map(|read| (id, read)));
         factor = factor.or_else(|| run::replication_factor(page.as_deref()?));
         match (mark, &mut garage.peer_views) {
             (Some(mark), _) => {
@@ -211,6 +214,7 @@ pub async fn observe_once(
         factor,
         clock,
         failed_resyncs,
+        counters,
         begun,
         closed,
         unknown_pages,

@@ -15,6 +15,7 @@ use holdfast_reconciler::operations::proof::{
 use jiff::Timestamp;
 
 use crate::access::{Access, Flags};
+use crate::cli::Waits;
 use crate::evidence::{Record, Store, StoredCondition, place};
 use crate::observation::{Observation, observe_once};
 use crate::{Failure, discovery, fetched, run};
@@ -96,6 +97,10 @@ impl Session {
     /// # Errors
     /// If the state file cannot be written. No repair is launched then.
     pub async fn reconcile(&mut self) -> Result<Reconciled, Failure> {
+        self.reconcile_with(Waits::default()).await
+    }
+
+    pub(crate) async fn reconcile_with(&mut self, waits: Waits) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
             proof::needs_block_errors(self.record.redundancy.as_ref(), Time::new(now), &self.settings);
@@ -108,13 +113,19 @@ impl Session {
             accepted_loss: self.accepted_loss.clone(),
             ..site(&next, &observation, &self.access, doubt)
         };
-        let step = proof::step(
-            &site,
-            &observation.garage,
-            self.record.redundancy.as_ref(),
-            Time::new(now),
-            &self.settings,
-        );
+        let (garage, previous) = (&observation.garage, self.record.redundancy.as_ref());
+        let step = if waits.end_early {
+            next.queues.get_or_insert_default().prove(
+                &site,
+                garage,
+                &observation.counters,
+                previous,
+                Time::new(now),
+                &self.settings,
+            )
+        } else {
+            proof::step(&site, garage, previous, Time::new(now), &self.settings)
+        };
         let condition = step.condition.unwrap_or_else(no_storage_condition);
         next.redundancy = step.redundancy;
         next.said = Some(StoredCondition::next(self.record.said.as_ref(), &condition, Time::new(now)));

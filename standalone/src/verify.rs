@@ -21,7 +21,7 @@ use self::open::open;
 pub use self::open::{answered, operated};
 pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
 use crate::access::Access;
-use crate::cli::Verify;
+use crate::cli::{Verify, Waits};
 use crate::evidence::Record;
 use crate::observation::Observation;
 use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
@@ -90,6 +90,16 @@ pub async fn run(
     variable: impl Fn(&str) -> Option<String>,
     screen: &mut Screen,
 ) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
+    run_with(args, Waits::default(), timings, variable, screen).await
+}
+
+pub(crate) async fn run_with(
+    args: &Verify,
+    waits: Waits,
+    timings: &Timings,
+    variable: impl Fn(&str) -> Option<String>,
+    screen: &mut Screen,
+) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
     let begun = Instant::now();
     let left = || args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
     let without_outcome = |failure| (failure, None);
@@ -117,6 +127,7 @@ pub async fn run(
         timeout: args.timeout,
         keep_waiting: args.keep_waiting,
         failure_grace: FAILURE_GRACE,
+        waits,
     };
     if args.content {
         let is_later = Box::pin(content::scrub(&mut session, args.again, options, screen)).await;
@@ -125,7 +136,7 @@ pub async fn run(
     if !options.resumes {
         session.record.fetched.clear();
     }
-    screen.say(Some(introduction(&session, options.resumes, true)));
+    screen.say(Some(introduction(&session, options, true)));
     let mut outcome = prove(&mut session, options, screen, async |_, _, _| Ok(())).await?;
     if args.content {
         outcome.content =
@@ -155,6 +166,7 @@ pub(crate) struct ProofOptions {
     pub keep_waiting: bool,
     /// How long a failure must persist.
     pub failure_grace: Duration,
+    pub waits: Waits,
 }
 
 /// The pause between two observations: at least two fit into the shortest wait that ends with one.
@@ -195,7 +207,7 @@ pub(crate) async fn prove(
         (Instant::now(), Progress::with_rpc_timeout(session.access.rpc_timeout));
     loop {
         let (previous, observed_at) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
-        let reconciled = Box::pin(session.reconcile()).await.map_err(without_outcome)?;
+        let reconciled = Box::pin(session.reconcile_with(options.waits)).await.map_err(without_outcome)?;
         after_each(session, &reconciled.look, screen).await.map_err(without_outcome)?;
         let verdict = verdict_of(&reconciled.condition, &session.record, options.keep_waiting);
         if reconciled.condition.reason != Reason::NotObserved {
@@ -269,7 +281,8 @@ fn picture(screen: &Screen, session: &Session, outcome: &Outcome) -> String {
 }
 
 /// What a proof is about to do, and with `gentler` how to reduce its load.
-pub(crate) fn introduction(session: &Session, resumes: bool, gentler: bool) -> String {
+pub(crate) fn introduction(session: &Session, options: ProofOptions, gentler: bool) -> String {
+    let ProofOptions { resumes, waits, .. } = options;
     let (record, timings) = (&session.record, &session.settings.timings);
     let gentler = if gentler {
         " To reduce disk load, run `garage worker set -a resync-tranquility 4` (the default is 2)."
@@ -284,8 +297,18 @@ pub(crate) fn introduction(session: &Session, resumes: bool, gentler: bool) -> S
     let nodes = i64::try_from(record.asked.len().max(1)).unwrap_or(1);
     let takes = if resumes {
         "Finished steps are not repeated.".to_owned()
+    } else if waits.end_early {
+        let (idle, busy) = (nodes * timings.clean_gap, least_duration(nodes, timings, timeout));
+        format!(
+            "This takes at least {}, or {} after recent writes, for a refill, or if multipart uploads have yet to be synced.",
+            span(idle),
+            span(busy)
+        )
     } else {
-        format!("This takes at least {}.", span(least_duration(nodes, timings, timeout)))
+        format!(
+            "This takes at least {}. On an idle cluster, --end-early shortens it.",
+            span(least_duration(nodes, timings, timeout))
+        )
     };
     format!(
         "{begins}The nodes run Garage's `tables` and `blocks` repairs, one node at a time: each compares its tables with its \

@@ -128,6 +128,7 @@ fn whole() -> Observation {
         backlogs: ids.iter().map(backlog).collect(),
         factor: Some(3),
         clock: None,
+        counters: BTreeMap::new(),
         failed_resyncs: BTreeMap::new(),
         begun: (Instant::now(), at(0)),
         closed: BTreeSet::new(),

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use self::case::Case;
 use self::target::Target;
-use crate::cli::Replace;
+use crate::cli::{Replace, Waits};
 use crate::observation::Observation;
 use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
@@ -78,6 +78,7 @@ impl Replacing {
 /// One run of the command.
 struct Job<'a> {
     args: &'a Replace,
+    waits: Waits,
     session: Session,
     screen: &'a mut Screen,
     target: Target,
@@ -97,6 +98,17 @@ pub async fn run(
     screen: &mut Screen,
     stop: impl Future<Output = ()>,
 ) -> Result<String, Failure> {
+    run_with(args, Waits::default(), timings, variable, screen, stop).await
+}
+
+pub(crate) async fn run_with(
+    args: &Replace,
+    waits: Waits,
+    timings: &Timings,
+    variable: impl Fn(&str) -> Option<String>,
+    screen: &mut Screen,
+    stop: impl Future<Output = ()>,
+) -> Result<String, Failure> {
     let mut ended = pin!(async {
         let Some(timeout) = args.timeout else {
             stop.await;
@@ -111,7 +123,7 @@ pub async fn run(
         }
     });
     let (mut job, observation) = tokio::select! {
-        opened = Box::pin(Job::open(args, timings, variable, screen)) => opened?,
+        opened = Box::pin(Job::open(args, waits, timings, variable, screen)) => opened?,
         failure = &mut ended => return Err(Failure { what: format!("{}; this run changed nothing", failure.what), ..failure }),
     };
     let mut result = tokio::select! {
@@ -141,6 +153,7 @@ pub async fn run(
 impl<'a> Job<'a> {
     async fn open(
         args: &'a Replace,
+        waits: Waits,
         timings: &Timings,
         variable: impl Fn(&str) -> Option<String>,
         screen: &'a mut Screen,
@@ -166,7 +179,7 @@ impl<'a> Job<'a> {
         let mut session = Session::open(&args.flags, http, access, settings, core, variable)?;
         session.accepted_loss.clone_from(&args.accept_metadata_loss);
         let factor = observation.factor.map_or(0, |factor| factor as usize);
-        Ok((Self { args, session, screen, target, factor, connected: false }, observation))
+        Ok((Self { args, waits, session, screen, target, factor, connected: false }, observation))
     }
 
     async fn work(&mut self, observation: &Observation) -> Result<String, Failure> {
@@ -378,13 +391,14 @@ impl<'a> Job<'a> {
             timeout: None,
             keep_waiting: false,
             failure_grace: FAILURE_GRACE,
+            waits: self.waits,
         };
         let reads_content = self.args.content && !case.is_empty();
         if reads_content {
             options.resumes &=
                 Box::pin(content::scrub(&mut self.session, false, options, self.screen)).await?;
         }
-        self.screen.say(Some(verify::introduction(&self.session, options.resumes, false)));
+        self.screen.say(Some(verify::introduction(&self.session, options, false)));
         let mut offer = String::new();
         let (mut speed, mut blocks, mut rpc) = (Speed::new(node), 0, self.target.rpc);
         let mut is_full = false;

@@ -46,9 +46,22 @@ const OBJECT: usize = 40_000;
 const OBJECTS: u64 = 30;
 
 #[derive(clap::Parser)]
+#[command(args_override_self = true)]
 enum Program {
-    Verify(holdfast_alone::cli::Verify),
-    Replace(holdfast_alone::cli::Replace),
+    #[group(skip)]
+    Verify {
+        #[command(flatten)]
+        waits: holdfast_alone::cli::Waits,
+        #[command(flatten)]
+        args: holdfast_alone::cli::Verify,
+    },
+    #[group(skip)]
+    Replace {
+        #[command(flatten)]
+        waits: holdfast_alone::cli::Waits,
+        #[command(flatten)]
+        args: holdfast_alone::cli::Replace,
+    },
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
     MissingBlocks(holdfast_alone::cli::MissingBlocks),
@@ -58,8 +71,8 @@ enum Program {
 pub fn command() -> Option<ExitCode> {
     std::env::args().nth(1).filter(|word| Program::has_subcommand(word))?;
     Some(match Program::parse() {
-        Program::Verify(args) => holdfast_alone::verify(&args, &Timings::short()),
-        Program::Replace(args) => holdfast_alone::replace(&args, &Timings::short()),
+        Program::Verify { waits, args } => holdfast_alone::verify_with(&args, waits, &Timings::short()),
+        Program::Replace { waits, args } => holdfast_alone::replace_with(&args, waits, &Timings::short()),
         Program::Status(args) => holdfast_alone::status(&args),
         Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
         Program::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
@@ -318,7 +331,9 @@ async fn refilled(version: &str, count: usize) -> Result<Fixture, Error> {
     for block in &blocks {
         std::fs::remove_file(block)?;
     }
-    let (code, output, log) = end(fixture.verify("state.json").spawn()?).await?;
+    // The timer of the quiet period would outlast the test.
+    let early = if count == 2 { &["--end-early", "--rpc-timeout", "1h"][..] } else { &[] };
+    let (code, output, log) = end(fixture.verify("state.json").args(early).spawn()?).await?;
     assert_eq!(code, Some(0), "{output}{log}");
     let whole =
         format!("Verified: Full redundancy verified on layout version 1 for all {count} storage nodes");

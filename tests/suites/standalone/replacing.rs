@@ -127,7 +127,9 @@ async fn new_identity(version: &str) -> Result<Fixture, Error> {
     assert!(code == Some(3) && log.contains("not confirmed"), "{log}");
     assert_eq!(client.layout().await?.version, LayoutVersion(1));
 
-    let (code, output, log) = answered(replace(&fixture, &address, &[]), "y").await?;
+    // The timer of the quiet period would outlast the test.
+    let early = ["--end-early", "--rpc-timeout", "1h"];
+    let (code, output, log) = answered(replace(&fixture, &address, &early), "y").await?;
     assert_eq!((code, log.matches("Continue?").count()), (Some(0), 1), "{output}{log}");
     let bootstrap = format!("\"{new}@");
     for words in ["Verified: ", &format!("fetched {OBJECTS} missing blocks"), "Replaced: ", &bootstrap] {
