@@ -11,6 +11,7 @@ mod diagnose;
 #[cfg(test)]
 #[path = "../disks/mod.rs"]
 mod disks;
+mod estimate;
 mod explain;
 #[cfg(test)]
 #[path = "../../reconciler/src/testing/fixtures/objects.rs"]

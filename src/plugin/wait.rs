@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 
 use crate::cli::{Goal, WaitFlags};
@@ -11,7 +12,7 @@ use crate::operations::federation::TurnRequest;
 use crate::refill::Refill;
 use crate::report::report;
 use crate::verdict::{Verdict, evaluate};
-use crate::{Failure, print};
+use crate::{Failure, estimate, print};
 use holdfast_terminal::code;
 use holdfast_terminal::screen::{self, Screen};
 use holdfast_terminal::style::{Style, span};
@@ -104,7 +105,16 @@ fn poll(
             // A message that may be final is printed only once, as the result.
             if !watch.may_end(&verdict) || screen.live {
                 let (style, live) = (screen.style, screen.live);
-                let picture = picture(&site, watch.options.goal, &verdict, style, live, Timestamp::now());
+                let mut picture = picture(&site, watch.options.goal, &verdict, style, live, Timestamp::now());
+                let time = estimate::line(&site, watch.options.goal, Time::new(Timestamp::now()));
+                // A log gets an estimate only if both it and the state have changed.
+                if live {
+                    picture.extend(time);
+                } else if watch.last != verdict.message() && watch.estimate != time {
+                    watch.estimate.clone_from(&time);
+                    screen.show(picture.clone());
+                    screen.say(time.map(|it| format!("  {}", it.trim_end())));
+                }
                 watch.refill.progress.show(screen, picture, Timestamp::now().as_second());
             }
             watch.answered(&site.name(), verdict, now)
@@ -132,6 +142,8 @@ struct Watch {
     unavailable: bool,
     /// The message of the last poll.
     last: String,
+    /// The estimate that the log got last.
+    estimate: Option<String>,
     refill: Refill,
     turn: TurnRequest,
 }
@@ -144,6 +156,7 @@ impl Watch {
             bad: None,
             unavailable: false,
             last: String::new(),
+            estimate: None,
             refill: Refill::default(),
             turn: TurnRequest::default(),
         }

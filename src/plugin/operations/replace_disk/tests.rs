@@ -203,3 +203,30 @@ fn the_estimate_follows_the_last_proof_and_the_quiet_period() {
         estimate::text(&new.site(), &record, at(0))
     );
 }
+
+#[test]
+fn the_estimate_follows_the_evidence_and_the_current_number_of_blocks() {
+    use holdfast_crds::resources::spec::CatchUp::{Evidence, Timers};
+    let minutes = |catch_up, queue: i64, blocks: i64| {
+        // The last proof ran while the site was empty and idle.
+        let mut world = World::new(CLAIMS).verified(0);
+        let (id, redundancy) = ("1".repeat(64), &mut world.status["redundancy"]);
+        redundancy["verification"]["startedAt"] = json!(at(-2));
+        redundancy["nodes"] = json!([{"nodeId": id, "observed": true, "resyncQueueLength": queue}]);
+        redundancy["databases"] = json!([{"nodeId": id, "latest": {"blocks": blocks}}]);
+        let (record, mut site) = (world.plan("").unwrap(), world.site());
+        site.catch_up = catch_up;
+        let whole = estimate::seconds_left(&site, &record, at(0)) / 60;
+        site.cluster.status.as_mut().unwrap().redundancy.as_mut().unwrap().verification =
+            serde_json::from_value(json!({"phase": "SyncingMetadata", "startedAt": at(0)})).unwrap();
+        (whole, crate::estimate::line(&site, crate::cli::Goal::Redundancy, at(0)).unwrap())
+    };
+    for (catch_up, queue, whole, proof) in
+        [(Timers, 0, 29, "14m"), (Evidence, 9, 29, "14m"), (Evidence, 0, 18, "3m")]
+    {
+        let (minutes, line) = minutes(catch_up, queue, 0);
+        assert_eq!(minutes, whole);
+        assert!(line.starts_with(&format!("Time left: about {proof}")), "{line}");
+    }
+    assert!(minutes(Evidence, 0, 5_000_000).0 > 120);
+}
