@@ -33,6 +33,8 @@ jobs:
           - sizes
           - proofs
           - waits
+          - evidence
+          - large
           - restores
           - rolling
           - factor

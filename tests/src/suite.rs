@@ -64,7 +64,7 @@ pub struct Test<B = Body> {
 /// Makes a [`Test`] of a [`Tier`] and an `async fn(Arc<Bed>) -> TestResult`; its name is the function's.
 #[macro_export]
 macro_rules! test {
-    ($tier:ident, $function:ident) => {{
+    ($tier:ident, $function:path) => {{
         let body: $crate::suite::Body = Box::new(|bed| Box::pin($function(bed)));
         $crate::suite::Test { name: stringify!($function), tier: $crate::suite::Tier::$tier, body }
     }};
@@ -99,6 +99,12 @@ impl Suite {
     /// A scenario on real kubelets. On a machine that cannot run them, it says why and reports its tests as ignored.
     pub fn on_real_kubelets(tests: Vec<Test>) -> Self {
         Self(Kind::Scenario { options: bed::Options::default(), has_real_kubelets: true, tests })
+    }
+
+    /// As [`Self::on_real_kubelets`], for tests that may take an hour.
+    pub fn long_on_real_kubelets(tests: Vec<Test>) -> Self {
+        let options = bed::Options { long_tests: true, ..bed::Options::default() };
+        Self(Kind::Scenario { options, has_real_kubelets: true, tests })
     }
 
     /// Independent tests without Kubernetes, two at a time.

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::catch_up::reboots;
 use crate::steps::{Admin, Result, WITHIN, eventually, manual};
 use holdfast_tests::bed::kubelets::{Kubelets, SANDBOX_IMAGE, Setup};
 use holdfast_tests::bed::{self, Bed, assets, tools};
@@ -50,6 +51,7 @@ pub fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
         test!(Ci, a_mistyped_image_permits_no_drain),
+        test!(Ci, two_nodes_are_drained_and_rebooted_in_a_row_under_writes),
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
         test!(Ci, the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
         test!(Ci, the_new_volumes_are_refilled_and_no_request_has_failed),
@@ -86,10 +88,14 @@ impl Scenario {
 
 /// Installs the chart, with one replica on `kn-1`.
 pub async fn install_operator(bed: &Bed) -> Result<()> {
+    install_with(bed, json!([{"name": bed::SHORT_TIMES, "value": "true"}])).await
+}
+
+pub async fn install_with(bed: &Bed, variables: Value) -> Result<()> {
     let values = json!({
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
-        "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+        "extraEnv": variables,
         "resources": {"requests": {"cpu": CPU}},
     });
     let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
@@ -192,6 +198,13 @@ async fn a_mistyped_image_permits_no_drain(_: Arc<Bed>) -> TestResult {
         assert!(outcome == "Passed" || admin.eviction_is_refused(&scenario.moved).await?);
     }
     admin.edit(json!({"image": image})).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn two_nodes_are_drained_and_rebooted_in_a_row_under_writes(_: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    reboots::in_a_row(&scenario.admin, &scenario.nodes, &["kn-2", "kn-3"], "15m").await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

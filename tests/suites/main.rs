@@ -6,6 +6,7 @@ mod admission;
 mod agent;
 mod bed;
 mod buckets;
+mod catch_up;
 mod cert_manager;
 mod claims;
 mod clients;
@@ -98,6 +99,10 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("unverified_hold", unverified_hold::suite()),
         ("buckets_benchmark", buckets::benchmark()),
         ("kubelet_migrate_federated", kubelet_migrate::federated::suite()),
+        ("catch_up", catch_up::suite()),
+        ("catch_up_withheld", catch_up::withheld()),
+        ("catch_up_large", catch_up::large()),
+        ("kubelet_reboots", catch_up::reboots::suite()),
         ("pool_rollouts", rollouts::on_a_pool()),
         ("production_waits", proof::with_production_waits()),
         ("standalone_long_queue", standalone::long_queue()),

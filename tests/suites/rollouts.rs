@@ -15,7 +15,7 @@ use holdfast_tests::times::let_pass;
 use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
@@ -178,7 +178,7 @@ async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
 }
 
 /// Watches the Pods until all three run an image, and fails if two members are ever down at once.
-async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
+pub async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &site.namespace);
     wait::until(pods, &format!("three members that run {image}"), ROLLED, |seen| {
         let runs = |pod: &&Pod| {
@@ -234,13 +234,14 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
 }
 
 /// Brings up a site on claims, on Nodes that no other site uses.
-async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str) -> Result<Site, Error> {
+pub async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str, mut spec: Value) -> Result<Site, Error> {
     static PREPARING: Mutex<()> = Mutex::const_new(());
     assets::garage(version)?;
+    spec["storage"]["nodeSelector"] = json!({"site": namespace});
     let site = Site {
         namespace: namespace.to_owned(),
         claim_nodes: (1..=3).map(|number| format!("{namespace}-{number}")).collect(),
-        spec: json!({"network": {"rpcTimeout": "10s"}, "storage": {"nodeSelector": {"site": namespace}}}),
+        spec,
         ..Site::on_claims(version)
     };
     // The sites share the operator and a StorageClass.
@@ -249,6 +250,8 @@ async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str) -> Result<Site,
     site.prepare(bed).await?;
     drop(alone);
     for node in &site.claim_nodes {
+        // Room for the database of 200,000 objects.
+        bed.disks.copy_to(node, &claims::path(FIRST, "metadata"), 4 << 30)?;
         bed.kubectl(&["label", "node", node, &format!("site={namespace}")]).await?;
     }
     bed.apply(&site.manifest()?).await?;
@@ -260,7 +263,9 @@ async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str) -> Result<Site,
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = on_own_nodes(&bed, "on-claims", assets::OLDEST_GARAGE).await?;
+    let site =
+        on_own_nodes(&bed, "on-claims", assets::OLDEST_GARAGE, json!({"network": {"rpcTimeout": "10s"}}))
+            .await?;
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
 
@@ -279,6 +284,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     tokio::try_join!(restarted_one_at_a_time(&bed, &site, &new), eviction_is_refused)?;
     rolled_out(&bed, &site).await?;
     assert_eq!(client.end(&bed, &site).await?, [""; 0], "requests failed");
+    assert_eq!(site.launches(&bed)?.tables, 0, "a table sync was launched without spec.catchUp");
     only_the_new_token_works(&bed, &site, token).await?;
     for node in &site.claim_nodes {
         let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));
@@ -292,7 +298,8 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
 /// Git has the request of an earlier restart, and its tool restores that value in the middle of this one.
 async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: Arc<Bed>) -> TestResult {
     const REQUEST: &str = "garage.rajsingh.info/restart-at";
-    let site = on_own_nodes(&bed, "restarted", assets::GARAGE).await?;
+    let spec = json!({"network": {"rpcTimeout": "10s"}, "catchUp": "Evidence"});
+    let site = on_own_nodes(&bed, "restarted", assets::GARAGE, spec).await?;
     let mut in_git = site.garage_cluster();
     in_git["metadata"]["annotations"] = json!({REQUEST: "2020-01-01T00:00:00Z"});
     let in_git = in_git.to_string();
@@ -304,7 +311,6 @@ async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: A
         assert_eq!(output.code, Some(code), "{words}: {output:?}");
         Ok::<_, Error>(output.out + &output.err)
     };
-    let _comparisons = Comparisons::begin(&bed, &site);
     let before = pods(&bed, &site).await?;
     bed.kubectl_with(&apply, Some(&in_git)).await?;
     plugin("wait --for restart --timeout 10m", 0).await?;
@@ -337,6 +343,7 @@ async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: A
     tokio::try_join!(one_at_a_time, restore)?;
     assert_eq!(client.end(&bed, &site).await?, [""; 0], "requests failed");
 
+    assert!(site.launches(&bed)?.tables > 0, "no table sync followed a restart");
     let after = pods(&bed, &site).await?;
     assert!(after.values().all(|uid| seen.contains(uid)), "a member restarted twice");
     plugin(&format!("withdraw {} restart-at", site.name), 0).await?;

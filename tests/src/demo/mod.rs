@@ -65,6 +65,7 @@ async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()
         // Garage checks a new block reference twice this time after it arrived; its default is 300 s.
         site.spec = serde_json::json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     }
+    site.spec["catchUp"] = "Evidence".into();
 
     show.step("Prepare three Nodes, each with a metadata volume and a data volume");
     site.prepare(bed).await?;

@@ -1,0 +1,92 @@
+//! The next member stops after one table sync.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::deadline::Deadline;
+use holdfast_tests::load::Load;
+use holdfast_tests::site::{condition, garage_image};
+use holdfast_tests::suite::TestResult;
+use serde_json::json;
+
+use super::fixture::{Fixture, LONG, PACE, SIZE, serve_everything};
+use crate::rollouts::restarted_one_at_a_time;
+
+pub async fn the_next_member_stops_after_one_sync_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
+    let mut site = Fixture::new(&bed, "newest").await?;
+    three_outages(&mut site).await?;
+    site.end().await
+}
+
+pub async fn the_next_member_stops_after_one_sync_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
+    let mut site = Fixture::with(&bed, "oldest", assets::OLDEST_GARAGE, json!({})).await?;
+    three_outages(&mut site).await?;
+    site.end().await
+}
+
+async fn three_outages(site: &mut Fixture) -> TestResult {
+    site.load.store().use_members([&site.member(1).await?]);
+    site.load.write(100, SIZE).await?;
+    site.load.run(PACE);
+    let begun = Instant::now();
+    site.restart(0).await?;
+    assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
+    site.measured("next stop after a restart at the same address", begun);
+
+    site.vanish(1).await?;
+    site.start(1).await?;
+    let begun = Instant::now();
+    assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
+    site.measured("next stop after a new Pod has started", begun);
+
+    let others = site.stop(2).await?;
+    serve_everything(&mut site.load, &others).await
+}
+
+pub async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(bed: Arc<Bed>) -> TestResult {
+    let mut site = Fixture::with(&bed, "rollout", assets::OLDEST_GARAGE, json!({})).await?;
+    site.load.run(PACE);
+    let (begun, image, admin) = (Instant::now(), garage_image(assets::GARAGE), &site.admin);
+    admin.edit(json!({"image": image})).await?;
+    let deadline = Deadline::new(LONG, Duration::from_secs(1));
+    let follow_endpoints = async {
+        admin.site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", LONG).await?;
+        while condition(&admin.site.get(&bed.client).await?.data, "StorageRolloutReady")["status"] != "True" {
+            site.load.store().use_members(&admin.site.serving_members(&bed).await?);
+            deadline.pause("the rollout has not ended").await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(restarted_one_at_a_time(&bed, &admin.site, &image), follow_endpoints)?;
+    site.measured("rollout of three members", begun);
+    for node in &admin.site.claim_nodes {
+        let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));
+        assert!(std::fs::read_dir(snapshots)?.count() > 0, "no snapshot on {node}");
+    }
+    assert_eq!(site.load.stop().await.wrong, 0);
+    site.load.verify().await?;
+    site.end().await
+}
+
+pub async fn a_site_with_many_objects_is_restarted_and_proven(bed: Arc<Bed>) -> TestResult {
+    const WRITERS: u64 = 16;
+    let mut site = Fixture::new(&bed, "large").await?;
+    let many =
+        Load::new(Arc::new(site.admin.site.store(&site.admin.site.members(&bed).await?, "many").await?));
+    let begun = Instant::now();
+    futures::future::try_join_all((0..WRITERS).map(|_| many.write(200_000 / WRITERS, SIZE))).await?;
+    site.measured("writing 200,000 objects", begun);
+    three_outages(&mut site).await?;
+    site.start(2).await?;
+    site.load.run(PACE);
+    site.until_allowed().await?;
+    site.load.stop().await;
+
+    let begun = Instant::now();
+    site.admin.run("restart --wait --timeout 40m", 0).await?;
+    site.measured("rollout of three members", begun);
+    site.until_idle().await?;
+    site.prove("proof of an idle site").await
+}

@@ -1,0 +1,201 @@
+//! The events after which one table sync is not enough.
+
+use std::sync::Arc;
+
+use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::load::Load;
+use holdfast_tests::repairs::Launches;
+use holdfast_tests::suite::TestResult;
+use serde_json::json;
+
+use super::fixture::{Fixture, LONG, SIZE, remaining};
+use crate::kubelet_claims::SECOND;
+use crate::rollouts::on_own_nodes;
+use crate::steps::{Admin, WITHIN, eventually};
+
+/// The condition names the cause, also after the sender of the writes and the operator have restarted, and is never `QuorumIntact`.
+async fn withholds(site: &Fixture, cause: &str, event: impl Future<Output = TestResult>) -> TestResult {
+    site.load.store().use_members([&site.member(0).await?]);
+    let steps = async {
+        event.await?;
+        site.says(cause).await?;
+        site.restart(0).await?;
+        site.restart_operator().await?;
+        site.until("the next round to end", |it, status| {
+            let history = &status["catchUp"]["history"];
+            let has_no_round =
+                history["round"].is_null() && it["message"].to_string().contains("at least until");
+            it["message"].to_string().contains(cause)
+                && (has_no_round || history["round"]["stage"] == "Ended")
+        })
+        .await
+    };
+    tokio::select! {
+        ended = Box::pin(steps) => ended.map(drop),
+        wrong = site.until("the steps to end", |it, _| it["reason"] == "QuorumIntact") => panic!("{}", wrong?),
+    }
+}
+
+pub async fn a_new_identity_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "identity").await?;
+    let replace = Box::pin(async {
+        let admin = &site.admin;
+        let member = admin.member_on(site.node(2)).await?;
+        claims::add_volumes(&bed, site.node(2), SECOND).await?;
+        let request = format!("{member}/{}", admin.site.identity(&bed, &member).await?);
+        admin.apply_annotation("replace-disk-request", Some(&request)).await?;
+        admin.site.wait_condition(&bed, "NodeLocalIdentityReplaced", "True", LONG).await?;
+        Ok(site.load.write(5, SIZE).await?)
+    });
+    withholds(&site, "held or replaced", replace).await?;
+    site.end().await
+}
+
+pub async fn a_hold_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "hold").await?;
+    site.prove("proof of an empty site").await?;
+    withholds(&site, "held or replaced", async {
+        site.admin.run(&format!("hold {}", site.node(2)), 0).await?;
+        site.admin.wait_for("hold").await?;
+        remaining(&site.admin).await?;
+        site.admin.run("release", 0).await.map(drop)
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn no_stop_is_allowed_while_a_member_accepts_a_deleted_key(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "key").await?;
+    let (other, store) = (site.stop(2).await?.remove(0), site.load.store());
+    site.admin.site.admin_post(&other, &format!("DeleteKey?id={}", store.key_id()), json!({})).await?;
+    site.start(2).await?;
+    site.restart_operator().await?;
+    let returned = site.member(2).await?;
+    let has_clients = eventually("the member gets clients", async || {
+        if site.admin.site.endpoints(&bed).await?.contains(&returned.ip) {
+            Ok(())
+        } else {
+            Err("it has none".into())
+        }
+    });
+    tokio::select! {
+        allowed = site.until_allowed() => drop(allowed?),
+        served = has_clients => served?,
+    }
+    let refusal = store.get_at(returned.s3(), "any").await.expect_err("there is no such object");
+    assert!(refusal.to_string().contains("403"), "{refusal}");
+    site.until_allowed().await?;
+    site.end().await
+}
+
+pub async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "read-only").await?;
+    withholds(&site, "has not stored a block", async {
+        site.stop(2).await?;
+        site.load.write(20, SIZE).await?;
+        bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
+        site.start(2).await
+    })
+    .await?;
+    // The next step of the message works, once the container has a writable mount.
+    bed.disks.read_only(site.node(2), &Fixture::data(), false)?;
+    site.restart(2).await?;
+    site.says("has not stored a block").await?;
+    site.load.write(1, 4096).await?;
+    assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
+    site.end().await
+}
+
+pub async fn another_file_system_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "file-system").await?;
+    withholds(&site, "file system has changed", async {
+        site.vanish(2).await?;
+        bed.disks.copy_to(site.node(2), &Fixture::data(), 8 << 30)?;
+        site.start(2).await
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn lost_metadata_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "metadata").await?;
+    site.load.write(100, SIZE).await?;
+    site.until("the databases to be recorded", |_, status| {
+        (0..3).all(|index| status["redundancy"]["databases"][index]["intact"]["blocks"].as_u64() > Some(30))
+    })
+    .await?;
+    withholds(&site, "may have lost metadata", async {
+        site.vanish(2).await?;
+        bed.disks.put_aside(site.node(2), &format!("{}/db.lmdb", claims::path(FIRST, "metadata")))?;
+        site.start(2).await
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "full").await?;
+    withholds(&site, "a disk was full", async {
+        bed.disks.fill(site.node(2), &Fixture::data(), 1 << 20)?;
+        site.says("has no free space").await?;
+        Ok(bed.disks.free(site.node(2), &Fixture::data())?)
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "refused").await?;
+    withholds(&site, "has refused a write", async {
+        bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
+        Ok(site.load.write(5, SIZE).await?)
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "layout").await?;
+    withholds(&site, "the layout is new or has changed", async {
+        site.load.write(5, SIZE).await?;
+        site.admin.edit(json!({"storage": {"capacityReservePercent": 10}})).await?;
+        site.says("layout").await?;
+        Ok(bed.wait_until_idle(&site.admin.site, WITHIN).await?)
+    })
+    .await?;
+    site.end().await
+}
+
+pub async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let spec = json!({"replication": {"consistencyMode": "degraded"}});
+    let site = Fixture::with(&bed, "mode", assets::GARAGE, spec).await?;
+    withholds(&site, "another consistencyMode", async {
+        site.load.write(5, SIZE).await?;
+        site.restart(2).await
+    })
+    .await?;
+    site.end().await
+}
+
+/// The site is catching up when its record is created, as after an upgrade from a release that ignored the field.
+pub async fn neither_the_field_nor_a_new_operator_launches_or_restarts_anything(bed: Arc<Bed>) -> TestResult {
+    let site = on_own_nodes(&bed, "upgraded", assets::GARAGE, json!({})).await?;
+    let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "objects").await?));
+    let site = Fixture { admin: Admin { bed: bed.clone(), site }, load };
+    site.load.write(5, SIZE).await?;
+    site.says("spec.catchUp: Evidence shortens").await?;
+    site.says("at least until").await?;
+    let pods = "get pods -o jsonpath={.items[*].metadata.uid}";
+    let before = site.admin.kubectl(pods).await?;
+    site.admin.kubectl(r#"patch garageclusters.v1beta1.garage.rajsingh.info site-a --type=merge -p {"spec":{"catchUp":"Evidence"}}"#).await?;
+    site.restart_operator().await?;
+    site.says("has not caught up since spec.catchUp took effect").await?;
+    bed.wait_until_idle(&site.admin.site, WITHIN).await?;
+    site.admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", WITHIN).await?;
+    assert_eq!(
+        (site.admin.site.launches(&bed)?, site.admin.kubectl(pods).await?),
+        (Launches::default(), before)
+    );
+    site.end().await
+}
