@@ -6,7 +6,7 @@ use holdfast_crds::resources::spec::ConsistencyMode;
 
 use super::{Input, proofs, rollout};
 use crate::operations::disruption::evidence::{Record, Signals};
-use crate::operations::proof::{EarlyEnd, Facts, Site};
+use crate::operations::proof::{EarlyEnd, Facts, Site, has_fallen};
 use crate::site::resources::clients;
 use crate::site::updates::running_config;
 
@@ -52,9 +52,7 @@ pub(super) fn signals<'a>(input: &Input<'a>, proof: Option<&Redundancy>) -> Sign
         failed_reads: input.failed_reads,
         has_other_mode: has_other_mode(input),
         suspects_metadata: databases().any(|it| it.suspected_loss.is_some()),
-        has_older_database: counts.any(|(then, now)| {
-            then.process != now.process && now.blocks < then.blocks && now.refs < then.refs
-        }),
+        has_older_database: counts.any(|(then, now)| has_fallen(then, now, input.time())),
         is_rolling_out: rollout::stored(input.cluster()).is_some_and(|it| it.since.is_some()),
         without_clients: clients::without_clients(input.view(), input.memory)
             .filter(|_| input.settings.manage)

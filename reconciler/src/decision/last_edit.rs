@@ -1,8 +1,12 @@
-//! N174: an edit of `spec.catchUp` alone starts no rollout, although it makes a new generation.
+//! N174: an edit of `spec.catchUp` alone starts nothing that waits for an edit, although it makes a new generation.
+
+use std::sync::Arc;
 
 use holdfast_crds::names::h16;
 use holdfast_crds::operations::rollout::MemberRollout;
+use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::spec::CatchUp;
+use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde_json::Value;
 
 pub(super) const FIELD: &str = "lastEdit";
@@ -20,9 +24,8 @@ impl LastEdit {
         spec.retain(|name, _| name != CatchUp::FIELD);
         let digest = h16(&Value::Object(spec).to_string());
         let current = cluster["metadata"]["generation"].as_i64().unwrap_or_default();
-        let stored = cluster["status"][FIELD].as_str().and_then(|it| it.split_once('/'));
         let unchanged =
-            stored.filter(|(_, then)| *then == digest).and_then(|(generation, _)| generation.parse().ok());
+            recorded(cluster).filter(|(_, then)| *then == digest).map(|(generation, _)| generation);
         Self { generation: unchanged.unwrap_or(current).min(current), digest, current }
     }
 
@@ -37,4 +40,30 @@ impl LastEdit {
         }
         record
     }
+}
+
+/// The generation and the digest in the status.
+fn recorded(cluster: &Value) -> Option<(i64, &str)> {
+    let (generation, digest) = cluster["status"][FIELD].as_str()?.split_once('/')?;
+    Some((generation.parse().ok()?, digest))
+}
+
+/// E12, F20: what was dormant at the last edit is dormant in the generations after it. `cluster` is the parsed form of `stored`.
+pub(crate) fn keep_dormant(stored: &Value, mut cluster: Arc<GarageCluster>) -> Arc<GarageCluster> {
+    let current = cluster.metadata.generation;
+    // Without a later generation, the digest need not be computed.
+    if recorded(stored).is_none_or(|(generation, _)| Some(generation) == current) {
+        return cluster;
+    }
+    let edited = Some(LastEdit::of(stored).generation);
+    if let Some(status) = &mut Arc::make_mut(&mut cluster).status {
+        let gateways = status.gateways.iter_mut().map(|it| &mut it.dormant_generation);
+        let fields = (status.conditions.iter_mut())
+            .filter(|it| it.type_ == ConditionType::UnsupportedFields.as_str())
+            .map(|it| &mut it.observed_generation);
+        for generation in gateways.chain(fields).filter(|it| **it >= edited) {
+            *generation = current;
+        }
+    }
+    cluster
 }

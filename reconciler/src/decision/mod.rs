@@ -11,7 +11,7 @@ pub(crate) mod federation;
 pub(crate) mod gateways;
 pub(crate) mod guards;
 mod input;
-mod last_edit;
+pub(crate) mod last_edit;
 pub(crate) mod proofs;
 mod requeue;
 pub(crate) mod rollout;

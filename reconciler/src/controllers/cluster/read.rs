@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::Error;
 use crate::act::{Kind, Target};
 use crate::controller_runtime::api_read::{self, Cause};
+use crate::decision::last_edit::keep_dormant;
 
 /// How the message about a failed read begins.
 pub(super) const UNREAD: &str = "the GarageCluster could not be read from the API server";
@@ -93,7 +94,8 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
     let date = head.headers.get(DATE).and_then(|date| date.to_str().ok());
     let answered_at = date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp()));
     if let Ok(cluster) = parse::cluster(&raw) {
-        return Ok(Stored::Whole(Live { raw, cluster: Arc::new(cluster), answered_at }));
+        let cluster = keep_dormant(&raw, Arc::new(cluster));
+        return Ok(Stored::Whole(Live { raw, cluster, answered_at }));
     }
     let field = parse::unreadable_field(&raw).unwrap_or_default();
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());

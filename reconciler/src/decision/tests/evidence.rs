@@ -32,6 +32,31 @@ fn changing_the_field_rolls_out_no_difference_that_waits_for_an_edit() {
 }
 
 #[test]
+fn changing_the_field_wakes_neither_dormant_gateways_nor_dormant_addresses() {
+    let mut world = caught_up();
+    rollout_after(
+        &mut world,
+        10,
+        &json!({"gateway": {"replicas": 1}, "network": {"rpcPublicAddr": "a.example:3901"}}),
+    );
+    let ignored = json!({"type": "UnsupportedFields", "status": "True", "reason": "FeatureNotRun", "observedGeneration": 10,
+        "message": "members do not advertise this address", "lastTransitionTime": Time::new(now())});
+    patch(&mut world, &json!({"status": {"conditions": [ignored], "gateways": {"dormantGeneration": 10}}}));
+    let dormant = |world: &World| {
+        let cluster = world.kubernetes().cluster;
+        [cluster.has_dormant_gateways(), cluster.has_dormant_federation_fields()]
+    };
+    for (generation, spec, expected) in [
+        (11, json!({"catchUp": "Evidence"}), true),
+        (12, json!({"catchUp": null}), true),
+        (13, json!({"catchUp": "Evidence", "zone": "cellar"}), false),
+    ] {
+        patch(&mut world, &json!({"metadata": {"generation": generation}, "spec": spec}));
+        assert_eq!(dormant(&world), [expected; 2], "{spec}");
+    }
+}
+
+#[test]
 fn the_notice_of_a_restart_is_short_only_after_a_long_time_without_permission() {
     for (mode, status, seconds, expected) in [
         ("Evidence", "False", 150, 30),
@@ -50,15 +75,22 @@ fn the_notice_of_a_restart_is_short_only_after_a_long_time_without_permission() 
 
 #[test]
 fn the_signals_come_from_the_processes_that_run() {
-    let counts = |process: &str, rows: i64| json!({"databases": [{"nodeId": id(1), "latest": {"process": process, "blocks": rows, "refs": rows}}]});
+    let counts = |process: &str, rows: i64, files: i64| {
+        let latest = json!({"process": process, "blocks": rows, "refs": rows, "used": files << 20});
+        json!({"databases": [{"nodeId": id(1), "latest": latest}]})
+    };
     let mut world = caught_up();
     patch(
         &mut world,
-        &json!({"spec": {"network": {"rpcTimeout": "1h"}}, "status": {"redundancy": counts("one", 100)}}),
+        &json!({"spec": {"network": {"rpcTimeout": "1h"}}, "status": {"redundancy": counts("one", 100, 100)}}),
     );
     let scene = scene(&world);
-    for (process, rows, is_older) in [("two", 99, true), ("two", 100, false), ("one", 99, false)] {
-        let read = signals(&scene.input(), Some(&serde_json::from_value(counts(process, rows)).unwrap()));
+    // In the last case, clients have deleted objects since the counts were recorded.
+    for (process, rows, files, is_older) in
+        [("two", 99, 100, true), ("two", 100, 100, false), ("one", 99, 100, false), ("two", 90, 90, false)]
+    {
+        let proof = serde_json::from_value(counts(process, rows, files)).unwrap();
+        let read = signals(&scene.input(), Some(&proof));
         assert_eq!(
             (read.has_older_database, read.rpc_timeout, read.has_other_mode),
             (is_older, Some(300), false)

@@ -58,6 +58,7 @@ pub(crate) use losses::{OTHER_SIZE, resized};
 pub use merge::{Merged, merge};
 pub use metadata_loss::is_same_database;
 pub use next_look::next_look;
+pub(crate) use rollback::has_fallen;
 pub use site::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 pub use spent::Spent;
 pub use timings::{GARAGE_START_SYNC_SECONDS, Timings};

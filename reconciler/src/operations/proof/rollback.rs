@@ -38,6 +38,11 @@ pub(super) fn trend(then: &Counts, now: &Counts, is_exact: bool, at: Time) -> Tr
     }
 }
 
+/// Whether a node has restarted with an older database, even if other nodes have what it lacks.
+pub(crate) fn has_fallen(then: &Counts, now: &Counts, at: Time) -> bool {
+    trend(then, now, false, at) == Trend::Fell
+}
+
 /// Whether at least half of the space of the missing blocks was freed. A restore frees none.
 fn was_freed(then: &Counts, now: &Counts) -> bool {
     then.used.zip(now.used).is_some_and(|(before, after)| {

@@ -219,7 +219,10 @@ impl World {
             unread: None,
             ended_pods: Arc::default(),
             clock: None,
-            cluster: self.map(Kind::GarageCluster).remove(&self.name).unwrap(),
+            cluster: crate::decision::last_edit::keep_dormant(
+                self.get(Kind::GarageCluster, &self.name).unwrap(),
+                self.map(Kind::GarageCluster).remove(&self.name).unwrap(),
+            ),
             garage_nodes: Some(Arc::new(self.map(Kind::GarageNode))),
             pods: self.map(Kind::Pod).into_values().collect(),
             nodes: Arc::new(self.map(Kind::Node)),
