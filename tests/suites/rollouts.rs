@@ -168,7 +168,7 @@ async fn rolled_out(bed: &Bed, site: &Site) -> Result<(), Error> {
 }
 
 /// The images of the members' Pods, by Node.
-async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
+pub async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
     let pods = ["-n", &site.namespace, "get", "pods", "-l", "garage.rajsingh.info/tier=storage", "-o"];
     let columns = "jsonpath={range .items[*]}{.spec.nodeName} {.spec.containers[0].image}{\"\\n\"}{end}";
     let output = bed.kubectl(&[&pods[..], &[columns]].concat()).await?;

@@ -18,13 +18,14 @@ fn options() -> bed::Options {
 pub fn suite() -> Suite {
     Suite::parallel(
         options(),
-        7,
+        8,
         vec![
             test!(Soak, proofs::a_proof_waits_for_missing_files_on_the_newest_garage),
             test!(Soak, proofs::a_proof_waits_for_missing_files_on_the_oldest_garage),
             test!(Soak, proofs::a_missed_multipart_upload_keeps_the_wait),
             test!(Soak, proofs::a_missed_k2v_item_keeps_the_wait),
             test!(Soak, restarts::a_new_version_is_rolled_out_under_writes_with_its_snapshots),
+            test!(Soak, restarts::the_next_member_stops_only_after_a_gateway_has_reconnected),
             test!(Soak, restarts::the_next_member_stops_after_one_sync_on_the_newest_garage),
             test!(Soak, restarts::the_next_member_stops_after_one_sync_on_the_oldest_garage),
         ],
@@ -39,6 +40,7 @@ pub fn withheld() -> Suite {
         vec![
             test!(Soak, withheld::a_new_identity_withholds_the_stop),
             test!(Soak, withheld::a_hold_withholds_the_stop),
+            test!(Soak, withheld::a_member_that_crashes_on_a_new_version_stops_the_rollout),
             test!(Soak, withheld::no_stop_is_allowed_while_a_member_accepts_a_deleted_key),
             test!(Soak, withheld::a_member_that_returns_on_a_read_only_disk_withholds_the_stop),
             test!(Soak, withheld::another_file_system_withholds_the_stop),

@@ -9,10 +9,12 @@ use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::site::{condition, garage_image};
 use holdfast_tests::suite::TestResult;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::{Fixture, LONG, PACE, SIZE, serve_everything};
+use crate::gateways;
 use crate::rollouts::restarted_one_at_a_time;
+use crate::steps::eventually;
 
 pub async fn the_next_member_stops_after_one_sync_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::new(&bed, "newest").await?;
@@ -43,6 +45,36 @@ async fn three_outages(site: &mut Fixture) -> TestResult {
 
     let others = site.stop(2).await?;
     serve_everything(&mut site.load, &others).await
+}
+
+/// No client writes through the gateway, so it is the last to notice that a Pod has vanished.
+pub async fn the_next_member_stops_only_after_a_gateway_has_reconnected(bed: Arc<Bed>) -> TestResult {
+    let mut site = Fixture::new(&bed, "gateway").await?;
+    let metadata = gateways::volumes(&bed, "gateway-4", "gateways").await?;
+    site.admin.edit(json!({"gateway": {"replicas": 1, "metadata": metadata}})).await?;
+    gateways::serving(&site.admin, 1).await?;
+    site.until_allowed().await?;
+    let (of_site, gateway) = (site.admin.site.clone(), site.admin.site.gateways(&bed).await?.remove(0));
+
+    site.load.run(PACE);
+    site.vanish(1).await?;
+    site.start(1).await?;
+    let begun = Instant::now();
+    assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
+    site.measured("next stop after a new Pod has started, with a gateway", begun);
+    let status = of_site.admin_get(&gateway, "GetClusterStatus").await?;
+    let is_heard = |node: &&Value| node["isUp"] == true && node["lastSeenSecsAgo"].as_u64() < Some(30);
+    assert_eq!(status["nodes"].as_array().unwrap().iter().filter(is_heard).count(), 4, "{status}");
+
+    let other = site.stop(2).await?.remove(0);
+    eventually("the gateway sees a member down", async || {
+        let health = of_site.admin_get(&gateway, "GetClusterHealth").await?;
+        if health["status"] == "degraded" { Ok(()) } else { Err(health.to_string().into()) }
+    })
+    .await?;
+    serve_everything(&mut site.load, &[gateway, other]).await?;
+    site.start(2).await?;
+    site.end().await
 }
 
 pub async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(bed: Arc<Bed>) -> TestResult {

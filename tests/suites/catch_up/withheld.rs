@@ -6,13 +6,14 @@ use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
 use holdfast_tests::repairs::Launches;
+use holdfast_tests::site::{condition, garage_image};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
 use super::fixture::{Fixture, LONG, SIZE, remaining};
 use crate::kubelet_claims::SECOND;
-use crate::rollouts::on_own_nodes;
-use crate::steps::{Admin, WITHIN, eventually};
+use crate::rollouts::{images, on_own_nodes};
+use crate::steps::{Admin, Result, WITHIN, eventually};
 
 /// The condition names the cause, also after the sender of the writes and the operator have restarted, and is never `QuorumIntact`.
 async fn withholds(site: &Fixture, cause: &str, event: impl Future<Output = TestResult>) -> TestResult {
@@ -100,7 +101,9 @@ pub async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(bed: A
     .await?;
     // The next step of the message works, once the container has a writable mount.
     bed.disks.read_only(site.node(2), &Fixture::data(), false)?;
-    site.restart(2).await?;
+    site.vanish(2).await?;
+    site.until("the outage", |it, _| it["reason"] == "NodeAway").await?;
+    site.start(2).await?;
     site.says("has not stored a block").await?;
     site.load.write(1, 4096).await?;
     assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
@@ -175,6 +178,30 @@ pub async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
         site.restart(2).await
     })
     .await?;
+    site.end().await
+}
+
+pub async fn a_member_that_crashes_on_a_new_version_stops_the_rollout(bed: Arc<Bed>) -> TestResult {
+    const CAUSE: &str = "may crash again";
+    let site = Fixture::with(&bed, "crash", assets::OLDEST_GARAGE, json!({})).await?;
+    let image = garage_image(assets::GARAGE);
+    let upgraded = async || {
+        let lines = images(&bed, &site.admin.site).await?;
+        Result::Ok(
+            (0..3).filter(|it| lines.contains(&format!("{} {image}", site.node(*it)))).collect::<Vec<_>>(),
+        )
+    };
+    site.admin.edit(json!({"image": image})).await?;
+    site.until("the first member to return", |it, status| {
+        status["memberRollout"]["member"]["phase"] == "Returning" && it["reason"] == "CatchingUp"
+    })
+    .await?;
+    let first = upgraded().await?;
+    withholds(&site, CAUSE, site.restart(first[0])).await?;
+    let object = site.admin.site.get(&bed.client).await?.data;
+    let rollout = condition(&object, "StorageRolloutReady");
+    assert!(rollout["message"].to_string().contains(CAUSE), "{rollout}");
+    assert_eq!((first.len(), upgraded().await?), (1, first));
     site.end().await
 }
 

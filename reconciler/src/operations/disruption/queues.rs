@@ -91,7 +91,11 @@ impl QueueWatch {
     /// Keeps its own record of N31.
     pub(super) fn compare(&mut self, facts: &Facts<'_>, verified_at: Option<Time>, timings: &Timings) {
         let before = self.comparison.take();
-        let after = catch_up::progress(facts, verified_at, timings, before.as_ref()).record;
+        let mut after = catch_up::progress(facts, verified_at, timings, before.as_ref()).record;
+        if before.is_none() {
+            // A proof that is already running may have been disturbed before this record began.
+            after.disturbed_at = Some(facts.now);
+        }
         self.follow(before.as_ref(), &after);
         self.comparison = Some(after);
     }

@@ -8,7 +8,7 @@ use super::Signals;
 use super::record::{Doubt, History};
 use crate::observe::evaluate::Room;
 use crate::operations::disruption::{Input, catch_up};
-use crate::operations::proof::{Facts, OTHER_SIZE, resized};
+use crate::operations::proof::{Facts, OTHER_SIZE, Timings, resized};
 
 /// The recorded size of a file system follows a change of more than `1 / DRIFT`.
 const DRIFT: u64 = 100;
@@ -25,17 +25,17 @@ impl History {
         self.doubt(Doubt::Metadata, signals.suspects_metadata || signals.has_older_database);
     }
 
-    pub(super) fn note_nodes(&mut self, facts: &Facts<'_>, signals: &Signals<'_>) {
+    pub(super) fn note_nodes(&mut self, facts: &Facts<'_>, signals: &Signals<'_>, timings: &Timings) {
         let roles = &facts.core.layout.roles;
         self.nodes.retain(|id, _| roles.contains_key(id));
         self.away.retain(|id| roles.contains_key(id));
         for id in roles.keys().filter(|id| facts.storage.contains(id) || signals.pages.contains_key(id)) {
+            let has_crashed = self.has_crashed(facts, signals, timings, *id);
             let has_restarted = self.note_process(facts, *id);
             self.note_counters(facts, signals, *id);
             if facts.storage.contains(id) {
                 self.note_disks(facts, *id);
-                let is_in_same_pod = facts.site.pods.get(id).is_some_and(|pod| pod.restarts > 0);
-                self.doubt(Doubt::Crash, signals.is_rolling_out && has_restarted && is_in_same_pod);
+                self.doubt(Doubt::Crash, has_restarted && has_crashed);
                 // A node that has just started may be the one that reports who is up.
                 self.away.extend((has_restarted || !facts.up(*id) && !facts.answers(*id)).then_some(*id));
             }
@@ -52,6 +52,18 @@ impl History {
         }
     }
 
+    /// Whether a restart since the last observation is one that may repeat: it was within the Pod, and either during a rollout or after
+    /// less time than the timers would have waited for the previous process.
+    fn has_crashed(&self, facts: &Facts<'_>, signals: &Signals<'_>, timings: &Timings, id: NodeId) -> bool {
+        let pod = facts.site.pods.get(&id).filter(|pod| pod.restarts > 0);
+        let Some((node, pod)) = self.nodes.get(&id).zip(pod) else { return false };
+        let has_skipped_one = node.process != Some(run_hash(&pod.uid, pod.restarts - 1, ""));
+        let stable = timings.anti_entropy + facts.quiet_period(timings);
+        signals.is_rolling_out
+            || has_skipped_one
+            || node.restarted_at.is_some_and(|at| facts.now.seconds_since(at) < stable)
+    }
+
     /// Returns whether the node has restarted.
     fn note_process(&mut self, facts: &Facts<'_>, id: NodeId) -> bool {
         let node = self.nodes.entry(id).or_default();
@@ -63,7 +75,7 @@ impl History {
         }
         // The process between two restarts may have received references that no observation has counted.
         node.must_store |= node.has_restarted;
-        node.has_restarted = true;
+        (node.has_restarted, node.restarted_at) = (true, Some(facts.now));
         (node.refused, node.key_changes, node.references_received, node.bytes_written) = (0, 0, 0, Some(0));
         true
     }

@@ -96,7 +96,7 @@ pub(crate) fn step(
         ..History::default()
     });
     history.note_site(input, signals);
-    history.note_nodes(facts, signals);
+    history.note_nodes(facts, signals, input.timings);
     // Garage 2.0.0 cannot be observed before its first layout, so that change is not seen.
     history.needs_round |= previous.is_none() && history.doubts.contains(&Doubt::Layout);
     let is_interrupted = history.note_timers(facts, before, timers);
@@ -236,6 +236,7 @@ impl History {
         let drained = queues.drained(facts, signals.pages, Some(timers));
         if queues::confirm(&mut round.empty_since, drained, facts.now).is_ok()
             && facts.storage.is_disjoint(&signals.without_clients)
+            && !round.awaits_gateways(facts)
         {
             catch_up::finish(timers, facts);
         }
@@ -284,6 +285,11 @@ impl History {
             }
             if let Some(id) = facts.storage.intersection(&signals.without_clients).next() {
                 return Err(Lack::Pending(format!("node {} does not serve clients yet", id.short())));
+            }
+            if round.awaits_gateways(facts) {
+                return Err(Lack::Pending(
+                    "waiting until the gateways have reconnected to every storage node, which can take two minutes".to_owned(),
+                ));
             }
         }
         round.allows_stop = true;

@@ -88,7 +88,9 @@ impl Doubt {
             Self::Hold => "a member was held or replaced",
             Self::FileSystem => "the size of a file system has changed",
             Self::FullDisk => "a disk was full",
-            Self::Crash => "a member restarted in its Pod during a rollout",
+            Self::Crash => {
+                "a member restarted in its Pod soon after its last start or during a rollout, and may crash again"
+            }
             Self::RefusedWrite => "a node has refused a write",
             Self::BlockErrors => "a node has reported a missing block",
             Self::Mode => "a node runs or ran with another consistencyMode than consistent",
@@ -125,6 +127,8 @@ pub(crate) struct Node {
     /// It has restarted since a stop was last allowed.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) has_restarted: bool,
+    /// When its last restart was observed.
+    pub(crate) restarted_at: Option<Time>,
     /// When its peers first heard it after its last outage.
     pub(crate) returned_at: Option<Time>,
 }

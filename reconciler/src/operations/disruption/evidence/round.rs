@@ -15,6 +15,8 @@ use crate::site::members::keys;
 const OBSERVATION: i64 = 15;
 /// The rounds without an outage in between. A link that keeps failing would otherwise cause one every minute.
 const MAX_ROUNDS: i32 = 6;
+/// The seconds in which a node gives up a dead connection (G35), and then dials again (G2).
+const RECONNECTS: i64 = 90 + 30;
 
 impl History {
     pub(super) const fn has_given_up(&self) -> bool {
@@ -120,6 +122,13 @@ impl Round {
             allows_stop: false,
             empty_since: None,
         }
+    }
+
+    /// Whether a gateway may still use the connection to a previous process. With one more node down, it would lack a quorum. The
+    /// operator cannot ask every gateway, because some belong to another GarageCluster or to none.
+    pub(super) fn awaits_gateways(&self, facts: &Facts<'_>) -> bool {
+        facts.core.layout.roles.keys().any(|id| !facts.storage.contains(id))
+            && facts.now.seconds_since(self.began_at) < RECONNECTS
     }
 
     /// Whether these workers of each node have now passed the test once. Under writes, the nodes rarely pass it together.

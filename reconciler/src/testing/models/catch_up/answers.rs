@@ -18,6 +18,7 @@ use crate::testing::sim::observe::TABLE_WORKERS;
 use crate::testing::sim::world::time;
 
 const DISK: u64 = 1 << 40;
+const GATEWAY: usize = 9;
 
 impl Node {
     pub(super) fn id(&self) -> NodeId {
@@ -111,8 +112,10 @@ impl Garage {
         };
         let role =
             Role { zone: "one".to_owned(), capacity: Some(DISK), tags: vec!["cluster-uid:here".to_owned()] };
-        let layout =
-            answers::layout(self.layout, self.nodes.iter().map(|node| (node.id(), role.clone())).collect());
+        let gateway =
+            self.gateway_reconnects.map(|_| (identity(GATEWAY), Role { capacity: None, ..role.clone() }));
+        let roles = self.nodes.iter().map(|node| (node.id(), role.clone())).chain(gateway);
+        let layout = answers::layout(self.layout, roles.collect());
         let up = [self.running().count(), 3];
         let core = answers::core(
             self.running().next().unwrap().id(),

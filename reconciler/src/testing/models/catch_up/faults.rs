@@ -16,6 +16,8 @@ pub(super) enum Fault {
     QuickRestart,
     /// G35. The write waits on the old connection.
     VanishedPod(Kind),
+    /// The storage nodes notice at once that the Pod has vanished, but an idle gateway does not.
+    IdleGateway(Kind),
     /// A dies with the third copy of a write, which no counter shows.
     SenderDies,
     /// A write to a node that was never away times out.
@@ -40,6 +42,8 @@ pub(super) enum Fault {
     /// A block is on no node, and an administrator retries its error (G14).
     RetriedError,
     CrashOnNewVersion,
+    /// Outside of a rollout. With `true`, the first process of the Pod is not observed.
+    CrashLoop(bool),
     SlowHashing,
     SlowSync,
     SlowDeferredWorker,
@@ -89,6 +93,11 @@ impl World {
                 nodes[C].unreachable_until = now + 75;
                 (nodes[A].push_hangs_until, nodes[B].push_hangs_until) =
                     (now + RPC_TIMEOUT, now + RPC_TIMEOUT);
+                self.write(kind);
+            }
+            Fault::IdleGateway(kind) => {
+                self.garage.gateway_reconnects = Some(self.garage.now + 120);
+                self.garage.start(C);
                 self.write(kind);
             }
             Fault::SenderDies => {
@@ -178,8 +187,14 @@ impl World {
             }
             Fault::CrashOnNewVersion => {
                 self.is_rolling_out = true;
+                self.garage.crash(C);
+                self.unstable_until = self.garage.now + 600;
+            }
+            Fault::CrashLoop(is_quick) => {
                 self.garage.start(C);
-                (self.garage.nodes[C].restarts, self.unstable_until) = (1, self.garage.now + 600);
+                (0..if is_quick { 0 } else { 8 }).for_each(|_| self.pass(TICK));
+                self.garage.crash(C);
+                self.unstable_until = self.garage.now + 600;
             }
             Fault::SlowHashing => self
                 .after_outage(|it, end| it.garage.nodes.iter_mut().for_each(|node| node.hashes_until = end)),

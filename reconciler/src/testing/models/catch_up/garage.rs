@@ -80,6 +80,8 @@ pub(super) struct Garage {
     /// When a write from one node to another times out.
     pub(super) in_flight: Vec<(i64, usize, usize)>,
     pub(super) next_comparison: i64,
+    /// If the layout has a gateway, the time until which it uses the connection to a previous process.
+    pub(super) gateway_reconnects: Option<i64>,
 }
 
 impl Node {
@@ -176,6 +178,13 @@ impl Garage {
         (node.counters, node.scans, node.sync_ends, node.push_hangs_until) = (BTreeMap::new(), 0, None, 0);
     }
 
+    /// Restarts the process within its Pod.
+    pub(super) fn crash(&mut self, x: usize) {
+        let Node { pod, restarts, .. } = self.nodes[x];
+        self.start(x);
+        (self.nodes[x].pod, self.nodes[x].restarts) = (pod, restarts + 1);
+    }
+
     /// A node pushes its rows. It skips a peer that it cannot reach (G20), and rows that it has not hashed (G21).
     pub(super) fn sync(&mut self, from: usize, kinds: &[Kind], missed: Option<usize>) {
         let (now, source) = (self.now, &self.nodes[from]);
@@ -260,6 +269,7 @@ impl Garage {
         let has_two = |test: &dyn Fn(&Node) -> bool| self.nodes.iter().filter(|node| test(node)).count() >= 2;
         self.nodes.iter().all(|node| !node.is_down && !node.is_read_only)
             && self.knows_the_keys()
+            && self.gateway_reconnects.is_none_or(|at| at <= self.now)
             && self.acknowledged.iter().all(|item| {
                 has_two(&|node| node.rows.contains(item)) && has_two(&|node| node.can_serve(*item))
             })

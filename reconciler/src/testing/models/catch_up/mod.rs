@@ -21,13 +21,15 @@ use crate::operations::disruption::evidence::record::Doubt;
 const MISSED_BLOCK: Fault = Fault::Outage(B, Kind::Block);
 const MISSED_UPLOAD: Fault = Fault::Outage(C, Kind::Upload);
 
-const FAULTS: [Fault; 31] = [
+const FAULTS: [Fault; 35] = [
     MISSED_BLOCK,
     MISSED_UPLOAD,
     Fault::Outage(C, Kind::K2v),
     Fault::QuickRestart,
     Fault::VanishedPod(Kind::Inline),
     Fault::VanishedPod(Kind::KeyDeletion),
+    Fault::IdleGateway(Kind::Block),
+    Fault::IdleGateway(Kind::Inline),
     Fault::SenderDies,
     Fault::Timeout,
     Fault::ReturnsReadOnly,
@@ -44,6 +46,8 @@ const FAULTS: [Fault; 31] = [
     Fault::NewIdentity(true),
     Fault::RetriedError,
     Fault::CrashOnNewVersion,
+    Fault::CrashLoop(false),
+    Fault::CrashLoop(true),
     Fault::SlowHashing,
     Fault::SlowSync,
     Fault::SlowDeferredWorker,
@@ -147,6 +151,10 @@ fn no_early_answer_is_wrong_after_any_two_faults() {
 #[case(Bug::Forget(Doubt::FileSystem), &[MISSED_BLOCK, Fault::OtherFileSystem], STOP)]
 #[case(Bug::Forget(Doubt::FullDisk), &[Fault::FullDisk], STOP)]
 #[case(Bug::Forget(Doubt::Crash), &[Fault::CrashOnNewVersion], STOP)]
+#[case(Bug::Forget(Doubt::Crash), &[Fault::CrashLoop(true)], STOP)]
+#[case(Bug::ForgetLastStart, &[Fault::CrashLoop(false)], STOP)]
+#[case(Bug::IgnoreGateways, &[Fault::IdleGateway(Kind::Block)], STOP)]
+#[case(Bug::IgnoreGateways, &[Fault::IdleGateway(Kind::Inline)], STOP)]
 #[case(Bug::Forget(Doubt::RefusedWrite), &[Fault::TurnsReadOnly], STOP)]
 #[case(Bug::Forget(Doubt::BlockErrors), &[Fault::RetriedError], STOP)]
 #[case(Bug::Forget(Doubt::Mode), &[Fault::DangerousMode], STOP)]

@@ -8,7 +8,9 @@ use super::garage::Kind;
 use super::world::{Bug, CAUGHT_UP, Status, TICK, World};
 use super::{MISSED_BLOCK, MISSED_UPLOAD};
 use crate::operations::disruption::evidence::Record;
-use crate::operations::disruption::verified_at;
+use crate::operations::disruption::{QueueWatch, verified_at};
+use crate::operations::proof::{self, Settings};
+use crate::testing::sim::world::time;
 
 impl World {
     fn after(fault: Fault) -> Self {
@@ -147,6 +149,50 @@ fn a_queue_that_looks_empty_once_does_not_excuse_a_read_only_disk() {
         (0..reconciles).for_each(|_| world.pass(TICK));
         world.suffer(Fault::ReturnsReadOnly);
         world.until_reason("BlocksMissing");
+    }
+}
+
+#[test]
+fn only_the_first_crash_of_a_member_gets_the_short_wait() {
+    let mut world = World::new(None);
+    for (uptime, is_short) in [(0, true), (1500, true), (300, false)] {
+        (0..uptime / TICK).for_each(|_| world.pass(TICK));
+        world.garage.crash(C);
+        world.reconcile();
+        assert_eq!(world.until_reason("AllCaughtUp") < 1390, is_short, "{uptime}");
+    }
+}
+
+#[test]
+fn a_site_with_a_gateway_waits_until_it_has_reconnected() {
+    let mut world = World::after(Fault::IdleGateway(Kind::Block));
+    world.until(|it| it.message.contains("gateways have reconnected"));
+    assert!(world.until_reason("QuorumIntact") <= 120);
+}
+
+/// As when `--end-early` is added to a command that resumes its proof.
+#[test]
+fn a_watch_that_begins_during_a_proof_keeps_the_quiet_period() {
+    for (joins_after, is_early) in [(0, true), (1, false)] {
+        let (mut world, mut watch, settings) = (World::new(None), QueueWatch::default(), Settings::default());
+        let (begun, mut record) = (world.garage.now, world.status().proof.clone());
+        for observation in 0.. {
+            let ((view, pages), now) = (world.garage.observe(), time(world.garage.now));
+            let site = proof::Site { token: Some("1".to_owned()), ..world.garage.site() };
+            let step = if observation < joins_after {
+                proof::step(&site, &view, record.as_ref(), now, &settings)
+            } else {
+                watch.prove(&site, &view, &pages, record.as_ref(), now, &settings)
+            };
+            record = step.redundancy;
+            world.launch_repairs(&step.actions, &mut record);
+            if verified_at(record.as_ref()).is_some() || observation > 200 {
+                break;
+            }
+            world.garage.advance(TICK);
+        }
+        assert!(verified_at(record.as_ref()).is_some());
+        assert_eq!(world.garage.now - begun < 670, is_early);
     }
 }
 

@@ -44,6 +44,8 @@ pub(super) enum Bug {
     IgnoreKeys,
     IgnoreReceivedReferences,
     IgnoreSecondRestart,
+    ForgetLastStart,
+    IgnoreGateways,
     IgnoreSkippedTables,
     IgnoreFailedRefill,
     IgnoreClients,
@@ -214,11 +216,7 @@ impl World {
         (status.timers, status.disruption, status.evidence) =
             (by_timers.record, decision.record, outcome.record);
 
-        for repair in &repairs {
-            self.launch(repair);
-            status.proof =
-                status.proof.map(|it| proof::after_launch(&it, repair, LaunchOutcome::Accepted, now));
-        }
+        self.launch_repairs(&repairs, &mut status.proof);
         if !outcome.launches.is_empty() && self.launch_round(&outcome.launches, &view) {
             status.evidence = status.evidence.launched(now);
         }
@@ -243,6 +241,14 @@ impl World {
             }
         }
         true
+    }
+
+    pub(super) fn launch_repairs(&mut self, repairs: &[Action], record: &mut Option<Redundancy>) {
+        for repair in repairs {
+            self.launch(repair);
+            let now = time(self.garage.now);
+            *record = record.take().map(|it| proof::after_launch(&it, repair, LaunchOutcome::Accepted, now));
+        }
     }
 
     fn launch(&mut self, action: &Action) {
@@ -284,6 +290,10 @@ impl World {
             Bug::Forget(doubt) => history.doubts.retain(|it| *it != doubt),
             Bug::IgnoreSecondRestart => {
                 history.nodes.values_mut().for_each(|node| node.has_restarted = false);
+            }
+            Bug::ForgetLastStart => history.nodes.values_mut().for_each(|node| node.restarted_at = None),
+            Bug::IgnoreGateways => {
+                view.core.as_mut().unwrap().layout.roles.retain(|_, role| role.capacity.is_some());
             }
             Bug::OneObservation => {
                 history
