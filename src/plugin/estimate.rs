@@ -22,6 +22,8 @@ const RESTART_ON_EVIDENCE: i64 = 180;
 pub struct Proof {
     repairs: i64,
     quiet: i64,
+    /// Only the queued checks of recent writes keep the timer. Garage does not report when they are due.
+    may_end_sooner: bool,
 }
 
 impl Proof {
@@ -51,12 +53,13 @@ impl Proof {
                 .is_some_and(|it| it.phase < DisruptionPhase::Fetching)
             || site.cluster.removal_under_way().is_some()
             || site.cluster.factor_change_under_way().is_some();
-        let ends_early = site.catch_up == CatchUp::Evidence && is_idle && !needs_timer;
+        let may_end_early = site.catch_up == CatchUp::Evidence && !needs_timer;
         let checks = blocks / CHECKS_PER_SECOND;
         let by_timers = checks.max(timer + comparison);
         Self {
             repairs: (members * turn + other_sites).max(last.unwrap_or(0) - by_timers),
-            quiet: if ends_early { checks } else { by_timers },
+            quiet: if may_end_early && is_idle { checks } else { by_timers },
+            may_end_sooner: may_end_early && !is_idle,
         }
     }
 
@@ -113,10 +116,11 @@ pub fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
         _ if site.notices.iter().any(Notice::is_stale) => None,
         Goal::Redundancy => {
             running_proof(site)?;
-            let left = Proof::of(site, None, false).left(site, now);
+            let proof = Proof::of(site, None, false);
             Some(format!(
-                "Time left: {} on fast disks, plus the time to fetch any missing blocks\n",
-                about(left)
+                "Time left: {} on fast disks{}, plus the time to fetch any missing blocks\n",
+                about(proof.left(site, now)),
+                if proof.may_end_sooner { ", or less if clients have stopped writing" } else { "" }
             ))
         }
         Goal::Restart => {

@@ -217,7 +217,7 @@ pub async fn neither_the_field_nor_a_new_operator_launches_or_restarts_anything(
     let before = site.admin.kubectl(pods).await?;
     site.admin.kubectl(r#"patch garageclusters.v1beta1.garage.rajsingh.info site-a --type=merge -p {"spec":{"catchUp":"Evidence"}}"#).await?;
     site.restart_operator().await?;
-    site.says("has not caught up since spec.catchUp took effect").await?;
+    site.says("has not caught up since spec.catchUp was set").await?;
     bed.wait_until_idle(&site.admin.site, WITHIN).await?;
     site.admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", WITHIN).await?;
     assert_eq!(

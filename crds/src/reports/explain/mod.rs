@@ -676,7 +676,7 @@ table! {
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";
         CatchingUp False Working
             "A storage node is new or was down, and a table sync is delivering any writes that it missed. Every new site starts in this state."
-            "Clients are served; only a reboot or a drain has to wait. This takes one to three minutes with spec.catchUp: Evidence, unless the message names missing evidence, and otherwise at least 23 minutes. A completed proof also ends the wait.";
+            "Clients are served; only a reboot or a drain has to wait. This takes one to three minutes with spec.catchUp: Evidence, unless the message says that one table sync is not enough, and otherwise at least 23 minutes. A completed proof also ends the wait.";
         NotObserved Unknown Waiting
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";

@@ -133,7 +133,7 @@ impl QueueWatch {
         let is_handing_over = |id: &NodeId| facts.workers(*id).is_some_and(|it| it.resync.queue > Some(0));
         let mut others = facts.nodes.keys().filter(|id| !facts.storage.contains(id));
         if all.iter().any(|(_, page)| page.has_checks) || others.any(is_handing_over) {
-            return Err("the resync queues become empty, which they do not while clients write".to_owned());
+            return Err("the resync queues become empty, usually ten minutes after the last write".to_owned());
         }
         let are_skipped_tables_synced = all.len() == 1
             || comparison.is_some_and(|it| it.phase >= DisruptionPhase::Fetching)

@@ -227,6 +227,7 @@ fn the_estimate_follows_the_evidence_and_the_current_number_of_blocks() {
         let (minutes, line) = minutes(catch_up, queue, 0);
         assert_eq!(minutes, whole);
         assert!(line.starts_with(&format!("Time left: about {proof}")), "{line}");
+        assert_eq!(line.contains("or less if clients have stopped writing"), queue > 0, "{line}");
     }
     assert!(minutes(Evidence, 0, 5_000_000).0 > 120);
 }

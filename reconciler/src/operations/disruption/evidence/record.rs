@@ -95,7 +95,9 @@ impl Doubt {
             Self::BlockErrors => "a node has reported a missing block",
             Self::Mode => "a node runs or ran with another consistencyMode than consistent",
             Self::Layout => "the layout is new or has changed",
-            Self::Unobserved => "the site has not caught up since spec.catchUp took effect",
+            Self::Unobserved => {
+                "the site has not caught up since spec.catchUp was set or the GarageCluster was created"
+            }
             Self::SeveralAway => "several nodes were down or restarted at once",
         }
     }

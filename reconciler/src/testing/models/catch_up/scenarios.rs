@@ -84,11 +84,11 @@ fn a_round_is_launched_three_times_and_then_the_timers_apply() {
 fn no_round_is_launched_at_a_first_observation_in_a_federation_or_over_suspect_metadata() {
     type Change = fn(&mut World);
     let cases: [(Change, &str); 4] = [
-        (|it| it.edit(|status| status.evidence = Record::default()), "since spec.catchUp took effect"),
+        (|it| it.edit(|status| status.evidence = Record::default()), "since spec.catchUp was set"),
         // Another release has followed an outage meanwhile.
         (
             |it| it.edit(|status| status.disruption.as_mut().unwrap().disturbed_at = None),
-            "since spec.catchUp took effect",
+            "since spec.catchUp was set",
         ),
         (|it| it.is_federated = true, "no effect in a federation"),
         (|it| it.suspects_metadata = true, "may have lost metadata"),
