@@ -45,7 +45,7 @@ fn an_upgrade_does_not_start_a_site_that_had_no_token(#[case] kind: &str, #[case
         world.reconcile(&scene(&world));
     }
     assert!(world.get(Kind::Secret, GENERATED).is_none() && world.of(Kind::StatefulSet).is_empty());
-    patch(&mut world, &json!({"metadata": {"generation": 2}}));
+    patch(&mut world, &json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "info"}}}));
     world.settle();
     assert_eq!(world.running().len(), 3);
 }

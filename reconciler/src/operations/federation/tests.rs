@@ -328,7 +328,7 @@ fn an_upgrade_assigns_no_role_that_the_earlier_release_ignored() {
     case.edit(&json!({"status": {"conditions": [ignored]}}));
     case.step();
     assert_eq!(case.told.roles, []);
-    case.edit(&json!({"metadata": {"generation": 2}}));
+    case.edit(&json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "info"}}}));
     case.step();
     assert_eq!(case.told.roles.len(), 1);
 }
