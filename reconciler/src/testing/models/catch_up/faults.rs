@@ -20,7 +20,7 @@ pub(super) enum Fault {
     IdleGateway(Kind),
     /// A dies with the third copy of a write, which no counter shows.
     SenderDies,
-    /// A write to a node that was never away times out.
+    /// A write times out. The model lets no time pass for that, so it picks a node that has run since before such a write was sent.
     Timeout,
     ReturnsReadOnly,
     /// The process that received the references is not observed.
@@ -105,8 +105,10 @@ impl World {
                 self.garage.start(A);
             }
             Fault::Timeout => {
-                self.garage.write(Kind::Inline, B, &[A]);
-                self.garage.in_flight.push((self.garage.now, B, A));
+                let to = (0..3).min_by_key(|x| self.garage.nodes[*x].started_at).unwrap();
+                let from = (to + 1) % 3;
+                self.garage.write(Kind::Inline, from, &[to]);
+                self.garage.in_flight.push((self.garage.now, from, to));
                 self.garage.advance(0);
             }
             Fault::ReturnsReadOnly => {
