@@ -72,7 +72,13 @@ async fn an_earlier_replacement_stays_paused(admin: &Admin, member: &str, identi
     let short = short.ends(0).await?;
     assert!(short.contains("\nClients served:") && short.contains("DiskReplaced=False Paused"), "{short}");
     admin.run("cancel --yes", 0).await?;
-    admin.run("cancel --yes", 5).await.map(drop)
+    admin.run("cancel --yes", 5).await?;
+    // The operator removes the record a reconcile after the cancellation, unless a new request has arrived by then.
+    eventually("the record is removed", async || {
+        let record = admin.replacement().await?;
+        if record.is_null() { Ok(()) } else { Err(record.to_string().into()) }
+    })
+    .await
 }
 
 pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step(
