@@ -125,6 +125,12 @@ impl Store {
         Self::with_key(&self.name, self.key_id(), self.credentials.secret(), endpoint)
     }
 
+    /// A request that meets the end of a kept connection is sent again, as S3 clients do.
+    #[must_use]
+    pub fn reconnecting(self) -> Self {
+        Self { reconnects: true, ..self }
+    }
+
     /// The ID of its key.
     pub fn key_id(&self) -> &str {
         self.credentials.key()

@@ -43,6 +43,7 @@ mod snapshots;
 mod soak;
 mod standalone;
 mod steps;
+mod successor;
 mod traffic;
 mod unverified_hold;
 mod writes;
@@ -103,6 +104,8 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("catch_up_withheld", catch_up::withheld()),
         ("catch_up_large", catch_up::large()),
         ("kubelet_reboots", catch_up::reboots::suite()),
+        ("successor", successor::suite()),
+        ("successor_large", successor::large()),
         ("pool_rollouts", rollouts::on_a_pool()),
         ("production_waits", proof::with_production_waits()),
         ("standalone_long_queue", standalone::long_queue()),

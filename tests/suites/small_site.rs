@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use crate::steps::{Admin, Result, manual};
+use crate::successor::the_only_member_moves_to_another_class_on_its_node_after_one_apply;
 
 const MEMBER: &str = "site-a-storage-0";
 const WITHIN: Duration = Duration::from_secs(300);
@@ -33,6 +34,7 @@ pub fn suite() -> Suite {
             test!(Ci, a_member_starts_after_the_certificate_of_kubernetes_was_renewed),
             test!(Ci, a_full_quota_keeps_the_rpc_secret),
             test!(Ci, the_rpc_secret_is_not_changed_while_a_node_lacks_the_new_image_of_the_operator),
+            test!(Ci, the_only_member_moves_to_another_class_on_its_node_after_one_apply),
             test!(Soak, the_manual_moves_the_only_member_to_another_storage_class),
         ],
     )
@@ -285,7 +287,7 @@ async fn the_manual_moves_the_only_member_to_another_storage_class(bed: Arc<Bed>
     let (namespace, node) = (&admin.site.namespace, &admin.site.claim_nodes[0]);
     let refusal =
         admin.edit(json!({"storage": {"data": {"storageClassName": "ssd"}}})).await.unwrap_err().to_string();
-    assert!(refusal.contains("'Work on a disk with downtime'"), "{refusal}");
+    assert!(refusal.contains("kubectl holdfast rebuild"), "{refusal}");
     let steps = manual("replace-special-cases.md", "Work on a disk with downtime")?;
     let follow =
         async |step: usize| bed.shell(&steps[step].replace("-n objects", &format!("-n {namespace}"))).await;

@@ -175,13 +175,14 @@ fn foreign_requests(subject: &mut Subject<'_>) {
     }
 }
 
-/// The annotation that asks garage-operator to replace a node.
+/// A GarageNode in a manifest is hand-written, so it gets no successor.
 fn cycle(subject: &mut Subject<'_>) {
-    let key = format!("{PREFIX}cycle");
-    if !matches!(subject.text(&["metadata", "annotations", &key]), "" | "false") {
-        let message =
-            format!("{key} has no effect; use `kubectl holdfast replace-disk`, and remove the annotation");
-        subject.add(subject.annotation_at(&key), Severity::Warning, "unsupported", message);
+    let key = crate::names::annotation::node::CYCLE;
+    if !matches!(subject.text(&["metadata", "annotations", key]), "" | "false") {
+        let message = format!(
+            "{key} applies only to a member of the default group; use `kubectl holdfast replace-disk`, and remove the annotation"
+        );
+        subject.add(subject.annotation_at(key), Severity::Warning, "unsupported", message);
     }
 }
 

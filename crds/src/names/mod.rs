@@ -171,6 +171,8 @@ pub mod annotation {
             DRAIN = "drain";
             /// The identity whose loss an administrator acknowledged. It allows the removal of a dead member.
             ACKNOWLEDGE_LOST_SOURCE = "acknowledge-lost-source";
+            /// `"true"`: requests a successor for this member.
+            CYCLE = "cycle";
             /// Another operator's work on this node is suspended.
             OPERATOR_SUSPENDED = "operator-suspended";
         }

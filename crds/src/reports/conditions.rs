@@ -920,6 +920,31 @@ reasons! {
 }
 
 reasons! {
+    /// Reasons of the condition `Cycling` of a GarageNode.
+    #[non_exhaustive]
+    CycleReason {
+        /// True: its successor gets its claims and starts.
+        SiblingProvisioning,
+        /// True: its data moves to its successor.
+        SiblingSyncing,
+        /// True: it is being stopped and removed.
+        Draining,
+        /// True: its successor is being removed again.
+        Cancelling,
+        /// False: its replacement needs an administrator.
+        CycleBlocked,
+        /// False: the cancellation needs an administrator.
+        CancellationBlocked,
+        /// False: the annotation `cycle` is not set.
+        NotRequested,
+        /// False: it is set, and the replacement has not begun.
+        Requested,
+        /// False: it is set, and has no effect.
+        RequestIgnored,
+    }
+}
+
+reasons! {
     /// Reasons of [`ConditionType::MemberRemoved`].
     RemovalReason {
         /// True: the member is gone and its disk is free.

@@ -69,6 +69,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "64 hex characters",
         "GarageNode. The recovery pin: the only identity that this member may have. It changes only with an authorized replacement.",
     ),
+    (
+        node::CYCLE,
+        "`true`",
+        "GarageNode. Requests a successor for a member of the default group, as `replace-disk-request` with `add-first` does. Removing it cancels that until the member is stopped.",
+    ),
     (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
     (
         node::OPERATOR_SUSPENDED,

@@ -347,9 +347,18 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
             "stop the clients and Garage before you work on the node (see 'Work on a disk with downtime' in the manual)"
         }
     };
+    let instead = if cluster.remedies().permit(Remedy::ReplaceDisk) {
+        ". kubectl holdfast replace-disk replaces a disk that works without a hold"
+    } else {
+        ""
+    };
     Err(edit.about().refuse(
         Rule::V9,
-        format_args!("{} cannot be set to {}: {why}; {next}", edit.key, Quoted(edit.new.unwrap_or_default())),
+        format_args!(
+            "{} cannot be set to {}: {why}; {next}{instead}",
+            edit.key,
+            Quoted(edit.new.unwrap_or_default())
+        ),
     ))
 }
 

@@ -29,6 +29,7 @@ impl ClusterView<'_> {
     pub(super) fn remedies(&self) -> Remedies {
         let is_federated = self.follower || self.remote_clusters || self.other_sites;
         Remedies::new(self.factor, &self.consistency_mode, self.running.as_ref(), is_federated)
+            .with_group(group::group_size(self) > 0)
     }
 
     /// The state of its rolling rebuild.

@@ -170,9 +170,9 @@ fn acknowledgement(cluster: &GarageCluster, node: &GarageNode) -> Result<(), Ref
     if !removal::is_requested(cluster, node) {
         return refuse(format_args!("its removal is not requested; also set {DRAIN} to \"true\""));
     }
-    // Once it has handed over its data, the proof of the others decides.
-    let is_emptied =
-        cluster.removal_under_way().is_some_and(|it| it.node_id == Some(id) && it.proof_after.is_some());
+    // Once it has handed over its data, the proof of the others decides. Only the layout shows that for a member with a successor (A8).
+    let is_emptied = removal::is_handing_over(cluster, node)
+        || cluster.removal_under_way().is_some_and(|it| it.node_id == Some(id) && it.proof_after.is_some());
     match removal::needs_two_copies(cluster).filter(|_| !is_emptied) {
         Some(why) => refuse(format_args!("{why}; bring the member back")),
         None => Ok(()),

@@ -46,6 +46,8 @@ pub(super) fn validate(
                      are in place; see the condition DiskReplaced",
                     record.member
                 )
+            } else if record.step == Step::Retire {
+                format!("{} has handed over its data and is being stopped, so its replacement continues", record.member)
             } else if record.step < Step::Release {
                 format!("this cancels the replacement of a disk of {}", record.member)
             } else if record.step == Step::Refill {

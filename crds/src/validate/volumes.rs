@@ -8,6 +8,7 @@ use super::view::{ClusterView, NodeView};
 use super::{Change, Fact, Lookup, Member, Rule, rebuild};
 use crate::ids::Quoted;
 use crate::operations::remedies::{Remedies, Remedy};
+use crate::operations::replace_disk::successor::is_successor_name;
 use crate::resources::convert::Version;
 use crate::storage::claims::{Claim, Volumes, advised, slot_name};
 
@@ -33,9 +34,10 @@ fn members(about: About, rule: Rule, lookup: &Lookup) -> Result<&[Member], Refus
 fn group_members<'m>(cluster: &ClusterView<'_>, members: &'m [Member]) -> Vec<(i64, &'m Member)> {
     let with_data = super::claim_members::on_claims(members).filter(|member| member.node_id.is_some());
     let numbered = with_data.filter_map(|member| {
-        let ordinal = member.kubernetes_node.rsplit_once('-')?.1.parse().ok()?;
-        (member.kubernetes_node == slot_name(&cluster.name, ordinal))
-            .then_some((i64::try_from(ordinal).ok()?, member))
+        let name = &member.kubernetes_node;
+        let ordinal = name.strip_prefix(&*cluster.name)?.split('-').nth(2)?.parse().ok()?;
+        let rest = name.strip_prefix(&slot_name(&cluster.name, ordinal))?;
+        (rest.is_empty() || is_successor_name(rest)).then_some((i64::try_from(ordinal).ok()?, member))
     });
     let mut numbered: Vec<_> = numbered.collect();
     numbered.sort_by_key(|(ordinal, _)| *ordinal);

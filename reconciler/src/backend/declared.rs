@@ -74,7 +74,7 @@ impl Declared {
         fields.insert("scaleReplicas".to_owned(), replicas.into());
         fields.insert("scaleSelector".to_owned(), selector.into());
         if self.runs_claims {
-            let members = claims::group::members(&self.site, view, &self.records);
+            let members = claims::places::members(&self.site, view, &self.records);
             fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use holdfast_crds::operations::replace_disk::successor::is_cycle_requested;
 use holdfast_crds::operations::replace_disk::{KeptRecord, Step};
 use holdfast_crds::reports::conditions::{Condition, ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::reports::status::Time;
@@ -31,6 +32,8 @@ pub(crate) struct DiskMemory {
     may_have_trial: bool,
     /// The last change that the API server did not accept, and why.
     pub(crate) failure: Option<(String, String)>,
+    /// Some of the objects that lack a block, and when they were looked up.
+    pub(crate) damaged: Option<(Time, Vec<String>)>,
 }
 
 /// What a reconcile does about a disk replacement.
@@ -47,7 +50,7 @@ pub(crate) struct DiskPlan {
     pub(crate) work: Option<Work>,
     /// The next `status.keptVolumes`, if it changes.
     pub(super) kept_volumes: Option<BTreeMap<String, KeptRecord>>,
-    /// The step of the open replacement.
+    /// The step of the open replacement, if that holds its member.
     pub(super) step: Option<Step>,
     pub(crate) memory: DiskMemory,
     pub(super) wake_after: Option<Duration>,
@@ -63,12 +66,17 @@ impl DiskPlan {
 /// `status` is what the other planners have decided.
 pub(super) fn plan(input: &Input<'_>, status: &Parts) -> DiskPlan {
     let idle = DiskPlan::idle(&input.disk);
-    if !replace_disk::has_work(input.cluster()) && !input.disk.may_have_trial {
+    let mut nodes = input.view().garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let has_work = replace_disk::has_work(input.cluster()) || nodes.any(|node| is_cycle_requested(node));
+    if !has_work && !input.disk.may_have_trial {
         return idle;
     }
     let next = status.applied_to(input.cluster(), &input.stored["status"], input.now);
     match next.and_then(|next| site(next.into_owned(), input.view())) {
-        Some(site) => resume(Box::new(site), &input.disk, &Found::default(), input.time()),
+        Some(mut site) => {
+            site.damaged = input.disk.damaged.clone().map(|(_, objects)| objects).unwrap_or_default();
+            resume(Box::new(site), &input.disk, &Found::default(), input.time())
+        }
         None => DiskPlan { wake_after: Some(ACTIVE), ..idle },
     }
 }
@@ -86,7 +94,8 @@ pub(super) fn resume(site: Box<Site>, memory: &DiskMemory, found: &Found, now: T
             (plan.is_known, plan.unread) = (plan.condition.is_some(), Some(error));
         }
     }
-    let record = site.cluster.disk_replacement().filter(|record| !record.is_over(&site.cluster));
+    let record =
+        site.cluster.disk_replacement().filter(|it| !it.is_over(&site.cluster) && it.successor.is_none());
     DiskPlan { step: record.map(|record| record.step), ..plan }
 }
 
@@ -144,7 +153,7 @@ fn step(site: &Site, memory: &mut DiskMemory, found: &Found, now: Time) -> Resul
         Reason::Refused => Some(WHILE_REFUSED),
         _ => Some(ACTIVE),
     });
-    let memory = DiskMemory { may_have_trial, failure: None };
+    let memory = DiskMemory { may_have_trial, failure: None, damaged: memory.damaged.clone() };
     Ok(DiskPlan { condition, work, kept_volumes, memory, wake_after, ..DiskPlan::default() })
 }
 

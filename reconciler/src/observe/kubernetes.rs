@@ -57,6 +57,27 @@ pub(crate) const UNREAD_GARAGE_NODES: &str =
     "the GarageNodes could not be read, because one in this namespace cannot be parsed";
 
 impl KubernetesView {
+    /// Only what the scheduling of a further Pod depends on.
+    pub(crate) fn of_pods(cluster: GarageCluster, pods: &[Pod], nodes: BTreeMap<String, Arc<Node>>) -> Self {
+        Self {
+            cluster: Arc::new(cluster),
+            garage_nodes: None,
+            pods: pods.iter().cloned().map(Arc::new).collect(),
+            ended_pods: Arc::default(),
+            nodes: Arc::new(nodes),
+            daemon_sets: Arc::default(),
+            stateful_sets: Arc::default(),
+            claims: Arc::default(),
+            refused_pods: BTreeMap::new(),
+            config_maps: Arc::default(),
+            services: Arc::default(),
+            disruption_budgets: Arc::default(),
+            secrets: BTreeMap::new(),
+            unread: None,
+            clock: None,
+        }
+    }
+
     /// What a condition says while `unread` is set or the GarageNodes are unknown.
     pub(crate) fn why_unread(&self) -> &str {
         self.unread.as_deref().unwrap_or(UNREAD_GARAGE_NODES)

@@ -67,6 +67,7 @@ fn permitted(text: &str, entry: &Explanation, remedies: Remedies) -> String {
         [PoolsReason::MemberFails.as_str(), ContentReason::ScrubFailed.as_str()].contains(&entry.reason);
     let remedy = |command: &str| match command.split(' ').next()? {
         _ if command.contains("--cancel") || command.contains("--withdraw") => None,
+        "replace-disk" if runs => Some(Remedy::ReplaceDisk),
         "hold" | "replace-disk" => Some(if runs { Remedy::Hold } else { Remedy::Rescue }),
         // By then it has handed over its data.
         "remove" if entry.reason == RemovalReason::Stopping.as_str() => None,

@@ -122,6 +122,14 @@ impl Api {
         self.call("nodes", name, kube::Api::all(self.client.clone()).get_opt(name)).await
     }
 
+    /// All Nodes.
+    pub(crate) async fn nodes(&self) -> Result<Vec<Node>, Error> {
+        Ok(self
+            .call("nodes", "", kube::Api::all(self.client.clone()).list(&ListParams::default()))
+            .await?
+            .items)
+    }
+
     /// Applies a merge patch to a Node.
     pub async fn patch_node(&self, name: &str, patch: Value) -> Result<(), Error> {
         let params = PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };

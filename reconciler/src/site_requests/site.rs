@@ -30,6 +30,8 @@ pub struct Site {
     pub volumes: Result<Inventory, String>,
     /// `spec.catchUp`, for estimates. It is read only for a single site.
     pub catch_up: CatchUp,
+    /// Some of the objects that lack a block. Only the operator reads them, while a member hands over its data.
+    pub(crate) damaged: Vec<String>,
 }
 
 impl Site {
@@ -59,6 +61,7 @@ impl Site {
             machines: Machines::default(),
             volumes: Ok(Inventory::EMPTY),
             catch_up: CatchUp::default(),
+            damaged: Vec::new(),
         }
     }
 

@@ -50,7 +50,7 @@ fn choose(site: &Site, named: Option<Kind>) -> Result<Activity, Failure> {
             format!("several operations are open; name one with --operation: {}", all.join(", ")),
         ));
     }
-    match first.parent.filter(|_| matches!(first.kind, Kind::Hold | Kind::ReplaceIdentity)) {
+    match first.parent.filter(|_| matches!(first.kind, Kind::Hold | Kind::ReplaceIdentity | Kind::Removal)) {
         Some(parent) => Err(Failure::with(
             code::ACT,
             format!("{}, which is a step of {}; cancel that instead", first.what, parent.word()),

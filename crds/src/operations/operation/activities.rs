@@ -170,9 +170,13 @@ impl<'a> Stored<'a> {
             progress_at: Some(record.step_since),
             awaits_proof: matches!(record.step, Step::Verify | Step::Refill)
                 && self.verified_at() <= record.verified_before,
-            detail: if record.step == Step::Refill { Detail::Ending } else { Detail::None },
+            detail: if record.step == Step::Refill { Detail::Ending } else { self.own_removal() },
             ..Activity::new(Kind::ReplaceDisk, stage, what, advice)
         })
+    }
+
+    fn own_removal(&self) -> Detail {
+        self.cluster.leaving_member().map_or(Detail::None, |member| Detail::Removes(member.to_string()))
     }
 
     fn requested_disk(&self) -> Option<Activity> {
@@ -198,6 +202,7 @@ impl<'a> Stored<'a> {
             member: record.and_then(|record| record.current.clone()),
             progress_at: record.and_then(|record| record.progress_at),
             awaits_proof: stage != Stage::Paused,
+            detail: self.own_removal(),
             ..Activity::new(Kind::Rebuild, stage, what.to_owned(), advice)
         })
     }
@@ -373,6 +378,10 @@ fn nest(all: &mut [Activity]) {
             }
             Kind::ContentProof => {
                 it.kind == Kind::ReplaceDisk && it.awaits_proof && it.detail == Detail::None
+            }
+            Kind::Removal => {
+                it.kind == Kind::ReplaceDisk
+                    && step.member.clone().map(Detail::Removes).as_ref() == Some(&it.detail)
             }
             Kind::Proof => it.awaits_proof,
             _ => Some(it.kind) == step.parent,

@@ -151,6 +151,8 @@ enum Detail {
     /// Nothing is left but to wait: for members that start, or for the last proof.
     Ending,
     Factor(Box<FactorChange>),
+    /// The removal of this member is one of its steps.
+    Removes(String),
 }
 
 impl Activity {

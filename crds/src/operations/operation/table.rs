@@ -22,6 +22,7 @@ pub(super) enum Exception {
     LastProof,
     AllRestarted,
     PhaseOfFactor,
+    OwnStep,
 }
 
 /// The rule for one pair.
@@ -57,7 +58,9 @@ impl Cell {
 
 #[expect(clippy::match_same_arms, reason = "each pair is decided on its own")]
 pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
-    use Exception::{AllRestarted, LastProof, LostMember, PhaseOfFactor, SameMember, SameMemberNotBegun};
+    use Exception::{
+        AllRestarted, LastProof, LostMember, OwnStep, PhaseOfFactor, SameMember, SameMemberNotBegun,
+    };
     use Kind::{
         ContentProof, Factor, Gateways, Hold, Proof, Rebuild, Removal, ReplaceDisk, ReplaceIdentity, Rollout,
         RpcSecret,
@@ -112,8 +115,9 @@ pub(super) const fn cell(new: Kind, open: Kind) -> Cell {
             // A held member that is dead never returns, so its removal ends the hold.
             Hold => refused(RUNNING).then_waits(REQUESTED).unless(LostMember),
             ReplaceIdentity => refused(RUNNING).then_waits(REQUESTED),
-            ReplaceDisk => refused(RUNNING),
-            Rebuild | Factor => refused(REQUESTED).then_waits(RUNNING),
+            ReplaceDisk => refused(RUNNING).unless(OwnStep),
+            Rebuild => refused(REQUESTED).then_waits(RUNNING).unless(OwnStep),
+            Factor => refused(REQUESTED).then_waits(RUNNING),
             Removal => refused(REQUESTED).then_waits(RUNNING).unless(SameMember),
             Rollout => waits(RUNNING).unless(LostMember),
             RpcSecret => refused(RUNNING).unless(AllRestarted),
@@ -235,6 +239,7 @@ impl<'a> Start<'a> {
                 is_same && self.is_lost && (open.kind != Kind::Hold || open.detail == Detail::Ending)
             }
             Exception::LastProof | Exception::AllRestarted => open.detail == Detail::Ending,
+            Exception::OwnStep => matches!(&open.detail, Detail::Removes(it) if Some(&**it) == self.member),
             Exception::PhaseOfFactor => self.barred_by_factor(open).is_none(),
         }
     }
@@ -258,6 +263,7 @@ impl Exception {
             Self::LostMember => "it is about the same member, which is declared lost and no longer held",
             Self::LastProof => "only its last proof is left",
             Self::AllRestarted => "all members were restarted, so one that does not return can be repaired",
+            Self::OwnStep => "the removal is one of its steps",
             Self::PhaseOfFactor => {
                 "the new layout is applied, and the other members have this member's metadata"
             }

@@ -3,6 +3,7 @@
 use crate::operations::operation::{Kind, Start, Stored};
 use crate::operations::remedies::{Remedies, Remedy};
 use crate::operations::removal::{self, fit};
+use crate::operations::replace_disk::successor;
 use crate::resources::node::{GarageNode, PartitionStatus};
 use crate::resources::spec::DatabaseEngine;
 use crate::resources::v1beta2::GarageCluster;
@@ -34,12 +35,12 @@ pub fn possible<'n>(
         return Err(format!("{fact}, so the site is federated; see 'What is not supported' in the manual"));
     }
     let factor = fit::factor(cluster);
+    let remaining: Vec<&GarageNode> = remaining.into_iter().collect();
     if factor < 3 {
-        return Err(format!(
-            "with replication factor {factor} the site cannot spare a member, and a rebuild needs factor 3 or more; raise the factor first"
-        ));
-    }
-    if !Remedies::of(cluster).permit(Remedy::Rebuild) {
+        remaining.iter().try_for_each(|node| successor::check(cluster, node)).map_err(|why| {
+            format!("with replication factor {factor} the site cannot spare a member, and {why}")
+        })?;
+    } else if !Remedies::of(cluster).permit(Remedy::Rebuild) {
         return Err("with consistencyMode dangerous, a member may have the only copy of a write; set it to consistent, and wait until \
                     every member has restarted"
             .to_owned());

@@ -9,6 +9,7 @@ mod tests;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use request::is_handing_over;
 pub use request::{
     Request, acknowledged, federation, is_ours, is_requested, needs_two_copies, ordinal, requests, written,
 };

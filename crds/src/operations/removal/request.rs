@@ -48,6 +48,12 @@ pub fn is_requested(cluster: &GarageCluster, node: &GarageNode) -> bool {
         return false;
     };
     written(cluster, node).iter().any(|request| !record.ignored_requests.contains(request))
+        || is_handing_over(cluster, node)
+}
+
+/// Whether its removal is a step of a disk replacement.
+pub(crate) fn is_handing_over(cluster: &GarageCluster, node: &GarageNode) -> bool {
+    cluster.leaving_member().is_some_and(|leaving| node.member() == Some(leaving))
 }
 
 /// The members that this operator is asked to remove and has not stopped yet.

@@ -3,6 +3,7 @@
 mod kept;
 mod record;
 mod request;
+pub mod successor;
 mod swap;
 #[cfg(test)]
 mod tests;

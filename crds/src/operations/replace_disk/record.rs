@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use kube::ResourceExt as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::successor::Origin;
 use super::{DiskRequest, METADATA, Selection, Swap};
 use crate::ids::{KubernetesNodeName, MemberName, NodeId};
 use crate::names::annotation::cluster::{REPLACE_DISK, VERIFY_REDUNDANCY};
@@ -29,7 +30,13 @@ pub enum Step {
     SetAside,
     /// The new disks are installed and checked.
     NewDisks,
-    /// The member starts on them.
+    /// Its successor starts on them, while it keeps running.
+    Add,
+    /// Its role and its data move to the successor, and the site is proven.
+    Move,
+    /// It is stopped and removed.
+    Retire,
+    /// The member starts on the new disks.
     Release,
     /// Its new identity gets its role.
     Replace,
@@ -37,7 +44,7 @@ pub enum Step {
     Refill,
     /// The end.
     Done,
-    /// The member gets its old volumes back.
+    /// The member gets its old volumes back, or its data from its successor.
     Cancel,
     /// The end of a cancellation. The record stays while its request does, which would otherwise begin again.
     Cancelled,
@@ -111,6 +118,27 @@ pub struct Record {
     /// `kubectl holdfast replace-disk` has shown its result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_reported: bool,
+    /// The member that takes its place. Without one, the member itself gets the new disks.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "optional_member")]
+    pub successor: Option<MemberName>,
+    /// Unset if a request on the GarageCluster began it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+}
+
+mod optional_member {
+    use serde::{Deserializer, Serialize as _, Serializer};
+
+    use crate::ids::MemberName;
+
+    #[expect(clippy::ref_option, reason = "serde passes the field by reference")]
+    pub(super) fn serialize<S: Serializer>(value: &Option<MemberName>, to: S) -> Result<S::Ok, S::Error> {
+        value.as_ref().map(ToString::to_string).serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<MemberName>, D::Error> {
+        super::member(from).map(Some)
+    }
 }
 
 fn as_text<S: Serializer>(value: &impl std::fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
@@ -159,6 +187,8 @@ impl Record {
             failed_check: None,
             halted: None,
             is_reported: false,
+            successor: None,
+            origin: None,
         };
         record.with_target_of(request)
     }
@@ -182,7 +212,9 @@ impl Record {
         let record: Self = serde_json::from_str(cluster.annotation(REPLACE_DISK)?).ok()?;
         let has_ended = matches!(record.step, Step::Done | Step::Cancel | Step::Cancelled)
             || cluster.uid().unwrap_or_default() != record.site_uid;
-        record.request.filter(|key| has_ended && !record.is_rebuild && !key.is_empty())
+        record
+            .request
+            .filter(|key| has_ended && !record.is_rebuild && record.origin.is_none() && !key.is_empty())
     }
 
     /// A changed copy.
@@ -209,6 +241,7 @@ impl Record {
             new: self.new.clone(),
             to_node: self.to_node.clone(),
             pause: self.pause && !self.swap().is_tied_to_node(),
+            add_first: self.successor.is_some(),
             content: self.content,
             on_system_disk: self.on_system_disk.clone(),
             ..DiskRequest::new(self.member.clone(), self.identity, token)
@@ -234,6 +267,7 @@ impl Record {
             ("new", asked.new != self.new),
             ("to-node", asked.to_node != self.to_node),
             ("pause", asked.pause != self.pause),
+            ("add-first", request.add_first && self.successor.is_none()),
         ];
         differs.into_iter().find_map(|(option, differs)| differs.then_some(option))
     }
@@ -244,6 +278,10 @@ impl Record {
         let may_move = self.step <= Step::NewDisks && !self.swap().is_tied_to_node();
         let moved = Self { to_node: request.to_node.clone(), ..self.clone() };
         match if may_move { &moved } else { self }.difference(request) {
+            Some("add-first") => Err(format!(
+                "--add-first differs from the replacement that is in progress, which takes {} out of service",
+                self.member
+            )),
             Some(option) if !self.is_untouched() => Err(format!(
                 "--{option} differs from the replacement that is in progress (--new {}), whose disks are already being changed",
                 self.new
@@ -269,11 +307,13 @@ impl Record {
         }
     }
 
-    /// Q3: whether its request was removed, or reverted to an earlier one. A turn ends with its rebuild only before its member is held.
+    /// Q3: whether its request was removed, or reverted to an earlier one. A turn ends with its rebuild only while its member runs.
     pub fn is_withdrawn(&self, cluster: &GarageCluster) -> bool {
+        let runs = self.step == Step::Verify || self.successor.is_some() && self.step < Step::Retire;
         self.request.is_some()
+            && self.origin.is_none()
             && match cluster.disk_request() {
-                _ if self.is_rebuild => self.step == Step::Verify && cluster.rebuild_token().is_none(),
+                _ if self.is_rebuild => runs && cluster.rebuild_token().is_none(),
                 None => true,
                 Some(Ok(request)) => !self.answers(&request) && cluster.new_disk_request().is_none(),
                 Some(Err(_)) => false,
@@ -324,7 +364,10 @@ impl Record {
 
     /// The steps of the plan.
     pub fn steps(&self) -> Vec<Step> {
-        use Step::{Hold, NewDisks, Refill, Release, Replace, SetAside, Verify};
+        use Step::{Add, Hold, Move, NewDisks, Refill, Release, Replace, Retire, SetAside, Verify};
+        if self.successor.is_some() {
+            return vec![NewDisks, Add, Move, Retire];
+        }
         let applies = |step: &Step| match step {
             SetAside => !self.swap().is_tied_to_node(),
             Replace => self.changes_identity(),

@@ -15,7 +15,7 @@ use crate::resources::v1beta2::GarageCluster;
 /// What is escaped in a directory, so that it stays one word.
 const IN_A_WORD: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 const LONGEST_TOKEN: usize = 63;
-const WORDS: &str = "use token=TEXT, new=DISKS, to-node=NODE, pause, content or allow-system-disk=DIRECTORY, separated by spaces";
+const WORDS: &str = "use token=TEXT, new=DISKS, to-node=NODE, add-first, pause, content or allow-system-disk=DIRECTORY, separated by spaces";
 
 /// The value of `replace-disk-request`: `MEMBER/IDENTITY`, followed by options that are named as the flags of `replace-disk`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub struct DiskRequest {
     pub new: Selection,
     /// The Node to which the member moves.
     pub to_node: Option<KubernetesNodeName>,
+    /// The member gets a successor, although the site could spare it.
+    pub add_first: bool,
     /// New claims wait for a physical swap.
     pub pause: bool,
     /// Every block is read first.
@@ -48,6 +50,7 @@ impl DiskRequest {
             token,
             new: Selection::All,
             to_node: None,
+            add_first: false,
             pause: false,
             content: false,
             on_system_disk: Vec::new(),
@@ -77,6 +80,7 @@ impl DiskRequest {
             }
             ("new", Some(disks)) => self.new = disks.parse()?,
             ("to-node", Some(node)) => self.to_node = Some(node.parse().map_err(|error| format!("{error}"))?),
+            ("add-first", None) => self.add_first = true,
             ("pause", None) => self.pause = true,
             ("content", None) => self.content = true,
             ("allow-system-disk", Some(path)) => {
@@ -113,6 +117,7 @@ impl fmt::Display for DiskRequest {
             (!self.token.is_empty()).then(|| format!("token={}", self.token)),
             (self.new != Selection::All).then(|| format!("new={}", self.new)),
             self.to_node.as_ref().map(|node| format!("to-node={node}")),
+            self.add_first.then(|| "add-first".to_owned()),
             self.pause.then(|| "pause".to_owned()),
             self.content.then(|| "content".to_owned()),
         ];

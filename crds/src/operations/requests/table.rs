@@ -278,8 +278,8 @@ requests! {
         unchecked_offline: Some(("V36", "whether the member has this identity, and whether another operation is in progress")),
         ..RequestSpec::new(
             key::REPLACE_DISK_REQUEST,
-            "`MEMBER/64-hex-id`, then any of `token=TEXT`, `new=DISKS`, `to-node=NODE`, `pause`, `content` and `allow-system-disk=DIRECTORY`",
-            "GarageCluster. Requests the replacement of this member's disks, once for each identity and token. Removing it cancels the replacement until the member has started on new disks. An empty value is ignored.",
+            "`MEMBER/64-hex-id`, then any of `token=TEXT`, `new=DISKS`, `to-node=NODE`, `add-first`, `pause`, `content` and `allow-system-disk=DIRECTORY`",
+            "GarageCluster. Requests the replacement of this member's disks, once for each identity and token. Removing it cancels the replacement until the member has started on new disks or, if it has a successor, is stopped. An empty value is ignored.",
         )
     },
     /// `replace-disk-unverified`.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
+use holdfast_crds::operations::replace_disk::successor::is_successor_name;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::resources::v1beta2::{GarageCluster, StorageTier};
 use holdfast_crds::storage::claims::{
@@ -14,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
-use super::volumes;
+use super::{places, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
@@ -66,37 +67,6 @@ pub(crate) fn has_existing_claims(view: &KubernetesView) -> bool {
     let generated = nodes.filter(|node| node.metadata.owner_references.iter().flatten().any(is_cluster));
     let mut volumes = generated.filter_map(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
     volumes.any(|volumes| !existing_claims(&volumes).is_empty())
-}
-
-/// N76: the next `status.groupMembers`. An entry outlives its GarageNode, but the claims of a removed member are forgotten.
-pub(crate) fn members(
-    site: &Site,
-    view: &KubernetesView,
-    records: &BTreeMap<MemberName, Record>,
-) -> Vec<GroupMember> {
-    if is_manual(&view.cluster.spec) {
-        return Vec::new();
-    }
-    let mut all: BTreeMap<String, GroupMember> =
-        recorded(&view.cluster).iter().map(|it| (it.slot.clone(), it.clone())).collect();
-    for record in
-        records.values().filter(|it| it.pair.garage_node().is_some() && is_ours(&site.id, &it.value))
-    {
-        let Ok(volumes) = Volumes::of_node(Some(&record.value["spec"]["storage"])) else { continue };
-        let (slot, garage_node) = (slot(record).to_owned(), record.name.clone());
-        all.insert(
-            slot.clone(),
-            GroupMember { slot, garage_node, existing_claims: existing_claims(&volumes) },
-        );
-    }
-    let excluded = removed::excluded(view);
-    let is_removed =
-        |member: &&mut GroupMember| excluded.iter().any(|it| it.garage_node() == Some(&member.garage_node));
-    all.values_mut().filter(is_removed).for_each(|member| member.existing_claims.clear());
-    all.into_values()
-        .filter(|it| it.slot != it.garage_node || !it.existing_claims.is_empty())
-        .take(LIMIT)
-        .collect()
 }
 
 /// Creates and updates the group's GarageNodes. `may_change` is false while the members are left as they are.
@@ -165,22 +135,31 @@ pub(crate) fn plan(
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
     }
     let excluded = removed::excluded(view);
-    for (ordinal, place) in slots.iter().enumerate() {
-        let name = name_in(cluster, place);
+    let known = places::known(view);
+    actions.extend(places::mark_claims(view).into_iter().filter(|_| may_change));
+    let members = slots.iter().enumerate().flat_map(|(ordinal, place)| {
+        let mut names: Vec<&str> =
+            known.iter().filter(|it| it.slot == *place).map(|it| &*it.garage_node).collect();
+        names.extend(names.is_empty().then_some(place.as_str()));
+        let is_shared = names.len() > 1;
+        names.into_iter().map(move |name| (ordinal, place, name, is_shared))
+    });
+    for (ordinal, place, name, is_shared) in members {
         if excluded.iter().any(|member| member.garage_node() == Some(name)) {
             problems.extend(removed::in_the_way(view, name));
             continue;
         }
-        let filled = generated().find(|record| slot(record) == place);
+        let fills = |record: &Record| slot(record) == place && (!is_shared || record.name == name);
+        let filled = generated().find(|record| fills(record));
         let unowned = || {
             let named = on_claims.iter().find(|record| record.name == name);
-            named.or_else(|| orphans.iter().find(|record| slot(record) == place)).copied()
+            named.or_else(|| orphans.iter().find(|record| fills(record))).copied()
         };
         let Some(record) = filled.or_else(unowned) else {
             problems.push(waits(format!("{name} waits for its GarageNode")));
             if may_change && forbidden.is_none() {
                 let mut spec = wanted.spec(site, tier, ordinal, name);
-                if let Some(member) = recorded(cluster).iter().find(|it| it.slot == *place) {
+                if let Some(member) = known.iter().find(|it| it.garage_node == name) {
                     spec.insert("storage".into(), wanted.storage_with(&member.existing_claims));
                 }
                 actions.push(create(site, label::TIER_STORAGE, place, name, &spec.into()));
@@ -207,13 +186,14 @@ pub(crate) fn plan(
     }
 }
 
-/// N124: the generated GarageNodes that lost their owner, at most one for each free slot. A copy of one counts as hand-written.
+/// N124: the generated GarageNodes that lost their owner, if their slot is free. A copy of one counts as hand-written.
 fn orphans<'r>(site: &Site, on_claims: &[&'r Record]) -> Vec<&'r Record> {
     let has_slot = |record: &Record| record.value["metadata"]["labels"][label::AUTO_NODE_SLOT].is_string();
     let is_first = |record: &&Record| {
         let mut rivals =
             on_claims.iter().filter(|other| other.name != record.name && slot(other) == slot(record));
-        rivals.all(|other| record.name == slot(record) && !is_ours(&site.id, &other.value))
+        let is_generated = record.name == slot(record) || is_successor_name(&record.name);
+        rivals.all(|other| is_generated && !is_ours(&site.id, &other.value))
     };
     let ownerless =
         on_claims.iter().copied().filter(|it| has_slot(it) && owners::is_orphan(&site.id, &it.value));

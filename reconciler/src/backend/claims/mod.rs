@@ -11,6 +11,7 @@ pub(crate) mod guards;
 pub(crate) mod live;
 mod member;
 pub(crate) mod opt_in;
+pub(crate) mod places;
 mod protection;
 pub(crate) mod rebuild;
 pub(crate) mod released;

@@ -9,7 +9,7 @@ use super::gateways_read::{self, GatewayReads};
 use super::memory::Memory;
 use super::observation::observe;
 use super::read::Live;
-use super::{Shared, factor_io, ledger_io};
+use super::{Shared, factor_io, ledger_io, replace_disk_io};
 use crate::decision::Input;
 use crate::decision::factor::FactorInput;
 use crate::decision::federation::FederationInput;
@@ -43,6 +43,7 @@ impl Reads {
         shared.metrics.members(&namespace, &name, &observation.kubernetes);
         let factor = factor_io::read(shared, &mut observation, memory).await;
         ledger_io::read(shared, &observation, memory, now).await;
+        Box::pin(replace_disk_io::read_damaged(shared, &observation, memory, Time::new(now))).await;
         let federation =
             Box::pin(federation_io::read(shared, &mut observation, memory, Time::new(now))).await;
         let survey = federation.as_ref().map(|it| &it.survey);

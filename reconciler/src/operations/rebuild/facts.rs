@@ -38,7 +38,10 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
         return Some(Decision::default());
     }
     let nodes = view.garage_nodes.as_ref().filter(|_| view.unread.is_none())?.values().map(AsRef::as_ref);
-    let nodes: Vec<&GarageNode> = nodes.filter(|node| node.member().is_some()).collect();
+    // A successor counts once it has its place to itself.
+    let successor = cluster.shared_place().map(|(_, successor)| successor);
+    let nodes: Vec<&GarageNode> =
+        nodes.filter(|node| node.member().is_some_and(|it| Some(it) != successor)).collect();
     let members: Vec<Member> = nodes.iter().filter_map(|node| member(view, node)).collect();
     let redundancy = input.proof.redundancy.as_ref();
     let roles = input.observation.garage.core.iter().flat_map(evaluate::storage_nodes);

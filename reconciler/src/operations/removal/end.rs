@@ -5,7 +5,7 @@ use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::reports::conditions::RemovalReason as Reason;
 
 use super::preconditions::{change, roles_are_owned};
-use super::{Condition, Facts, RemovalStep, Waits, enter, handover, is_lost};
+use super::{Condition, Facts, RemovalStep, Waits, enter, handover, heir, is_lost};
 use crate::act::is_exactly_staged;
 use crate::observe::Core;
 use crate::site::runtime::layout::unsettled;
@@ -15,7 +15,8 @@ pub(super) fn withdraw(facts: &Facts<'_>, removal: &Removal) -> Option<RemovalSt
     // Garage cannot revert one client's change alone, so a staged one is applied before the role is given back.
     let is_staged = || {
         let (Ok(core), Some(id)) = (&facts.garage.core, removal.node_id) else { return false };
-        core.layout.roles.contains_key(&id) && is_exactly_staged(&core.layout, &change(id))
+        facts.has_role(core, id)
+            && change(facts, core, id).is_ok_and(|it| is_exactly_staged(&core.layout, &it))
     };
     match removal.phase {
         Phase::Waiting => Some(RemovalStep { removal: None, condition: None, actions: Vec::new() }),
@@ -87,6 +88,23 @@ fn is_redundant(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<(),
 }
 
 pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<RemovalStep, Waits> {
+    match removal.node_id.filter(|_| facts.member.stop.is_empty()) {
+        _ if facts.heir.is_none() => {}
+        // A7: the successor has got its role after all.
+        None if removal.node_id.is_none() && roles_are_owned(facts, core, None).is_err() => {
+            return Ok(RemovalStep::keep(
+                &enter(removal, Phase::Waiting, facts.now),
+                Reason::WaitingForLayout,
+                "it has a role",
+            ));
+        }
+        Some(id) if facts.member.stopped.is_ok() || is_lost(facts, core, removal, id) == Ok(true) => {
+            if let Some(step) = heir::drop_gateway(facts, core, removal, id)? {
+                return Ok(step);
+            }
+        }
+        _ => {}
+    }
     is_redundant(facts, core, removal)?;
     if !facts.member.stop.is_empty() {
         return Ok(RemovalStep::keep(removal, Reason::Stopping, "it is being stopped")

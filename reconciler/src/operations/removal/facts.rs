@@ -10,6 +10,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
+use super::heir::Heir;
 use super::{Check, Facts, Proof, member};
 use crate::observe::Observation;
 use crate::operations::conflicts;
@@ -60,6 +61,7 @@ pub(super) fn read<'a>(
     let databases = input.proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
     let busy = conflicts::conflicting_except_removal(kubernetes).map(|busy| busy.what);
     let busy = busy.or_else(|| kubernetes.cluster.factor_change_under_way().map(FactorChange::describe));
+    let heir = current.member_name().and_then(|member| cluster.partner_of(&member));
     Facts {
         now,
         timings: context.timings,
@@ -86,7 +88,8 @@ pub(super) fn read<'a>(
         database: databases.clone().find(|it| Some(it.node_id) == current.node_id).cloned(),
         suspects: databases.filter(|it| it.suspected_loss.is_some()).map(|it| it.node_id).collect(),
         proof: Proof::of(input.proof),
-        member: member::read(input, current, own),
+        member: member::read(input, current, own, heir.is_some()),
+        heir: heir.map(|name| Heir::read(input, &name)),
     }
 }
 

@@ -128,6 +128,12 @@ pub(super) fn verify(
         }
     }
     proven(facts, core, removal)?;
+    if facts.heir.is_some() && (facts.member.has_clients || facts.member.is_last_endpoint) {
+        return Err((
+            Reason::WaitingForNodes,
+            "its clients have yet to be sent to another member".to_owned(),
+        ));
+    }
     Ok(RemovalStep::keep(
         &enter(removal, Phase::Stopping, facts.now),
         Reason::Stopping,

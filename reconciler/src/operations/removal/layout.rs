@@ -5,7 +5,7 @@ use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::reports::conditions::RemovalReason as Reason;
 
 use super::preconditions::{self, is_anything_staged};
-use super::{Facts, RemovalStep, Waits, enter, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, heir, is_lost};
 use crate::act::Action;
 use crate::observe::{Core, evaluate};
 use crate::operations::proof;
@@ -39,7 +39,11 @@ pub(super) fn apply(
         return Ok(step.with(facts.member.retain.clone()));
     }
     let version = core.layout.version;
-    if !core.layout.roles.contains_key(&id) {
+    if !facts.has_role(core, id) {
+        if facts.heir.as_ref().is_some_and(|it| !it.id.is_some_and(|heir| heir::stores(core, heir))) {
+            let why = "neither it nor the other member in its place has a storage role; give one of them its role again";
+            return Err((Reason::Stalled, why.to_owned()));
+        }
         // A version that only one node knows is lost with that node.
         let confirms = |other: &NodeId| core.answering.is_some_and(|answering| answering != *other);
         let trackers = core.history.trackers.as_ref();
@@ -65,11 +69,11 @@ pub(super) fn apply(
         }
         return Ok(RemovalStep::keep(&enter(removal, Phase::Waiting, facts.now), reason, &why));
     }
-    if facts.member.has_clients {
+    if facts.member.has_clients && facts.heir.is_none() {
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
-    let at = evaluate::storage_nodes(core).find(|other| *other != id);
-    let staged = preconditions::change(id);
+    let at = evaluate::storage_nodes(core).find(|other| *other != id).or(Some(id));
+    let staged = preconditions::change(facts, core, id)?;
     Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with(Action::change_layout(
         at,
         version,
@@ -83,7 +87,12 @@ fn kept_its_database(facts: &Facts<'_>, core: &Core, removal: &Removal, id: Node
     let Some(record) = facts.database.as_ref().filter(|_| facts.spares_a_dead_node.is_err()) else {
         return Ok(());
     };
-    is_lost(facts, core, removal, id)?;
+    // An heir that has as much as the member had shows that the member was emptied by its handover.
+    let heir = facts.heir.as_ref().and_then(|heir| facts.garage.databases.get(&heir.id?));
+    if is_lost(facts, core, removal, id)? || heir.is_some_and(|database| !proof::is_emptied(record, database))
+    {
+        return Ok(());
+    }
     let Some(database) = facts.garage.databases.get(&id) else {
         return Err((Reason::Settling, "it does not report its tables".to_owned()));
     };
@@ -110,15 +119,28 @@ pub(super) fn settle(
             "the layout has settled, but its data has yet to move",
         ));
     };
-    let lost = is_lost(facts, core, removal, id)?;
+    if is_lost(facts, core, removal, id)? {
+        return skip(facts, core, removal, id, &why);
+    }
+    preconditions::nodes_up(facts, core, id)?;
+    Ok(settling(removal, &why))
+}
+
+fn settling(removal: &Removal, why: &str) -> RemovalStep {
+    RemovalStep::keep(removal, Reason::Settling, &format!("do not stop another node ({why})"))
+}
+
+/// Lets the layout settle without a member that will not return. `why` says why it has not settled.
+pub(super) fn skip(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+    why: &str,
+) -> Result<RemovalStep, Waits> {
     // The skip acknowledges the version for every node that is down, so that must be this member alone.
     preconditions::nodes_up(facts, core, id)?;
-    let waits = |removal: &Removal| {
-        RemovalStep::keep(removal, Reason::Settling, &format!("do not stop another node ({why})"))
-    };
-    if !lost {
-        return Ok(waits(removal));
-    }
+    let waits = |removal: &Removal| settling(removal, why);
     let version = core.layout.version;
     let tracker = core.history.trackers.as_ref().and_then(|trackers| trackers.get(&id));
     let was_asked =

@@ -39,12 +39,13 @@ pub(super) fn is_run_here(input: &Input<'_>, current: &Removal) -> Check {
         .map_or(Ok(()), |member| backend::of(&member).check_removable(&input.observation.kubernetes))
 }
 
-pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
+pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>, has_heir: bool) -> Member {
     let kubernetes = &input.observation.kubernetes;
     let Some((member, id)) = current.member_name().zip(kubernetes.cluster.id()) else {
         let why = "status.memberRemoval.current names no member".to_owned();
         return Member {
             has_clients: false,
+            is_last_endpoint: false,
             retain: Vec::new(),
             disconnect: None,
             stop: Vec::new(),
@@ -55,19 +56,23 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     let pods = pods(kubernetes, &member);
     // Without its tables it answers 403 on the connections that clients keep open. A restart ends them, where the site can spare
     // the member and would start it again.
-    let may_restart = removal::needs_two_copies(&kubernetes.cluster).is_none()
+    let may_restart = !has_heir
+        && removal::needs_two_copies(&kubernetes.cluster).is_none()
         && own.and_then(removal::acknowledged).is_none();
     let served = pods.iter().find(|pod| may_restart && pod.metadata.uid == current.pod_uid).filter(|_| {
         let returns =
             |site: &SiteState<'_>| site.members.all.get(&member).is_some_and(|it| it.obstacle.is_none());
         with_site(input, Timestamp::UNIX_EPOCH, returns) == Ok(true)
     });
+    // A6: the claims of a replaced member are kept, whatever the retention policy says.
     let Retirement { retain, stop, cleanup } =
-        backend::of(&member).retirement(kubernetes, &id, own, current.node_id.is_some());
+        backend::of(&member).retirement(kubernetes, &id, own, current.node_id.is_some() && !has_heir);
     // The GarageNode goes last: it names the claims, and Kubernetes deletes what it owns with it.
     let last = own.and_then(|own| delete(Kind::GarageNode, own));
+    let has_clients = clients::can_leave(kubernetes, &member);
     Member {
-        has_clients: clients::can_leave(kubernetes, &member),
+        has_clients,
+        is_last_endpoint: !has_clients && pods.iter().any(|pod| clients::is_sent_to(pod)),
         retain,
         disconnect: served.and_then(|pod| delete(Kind::Pod, *pod)),
         stop: stop.into_iter().collect(),

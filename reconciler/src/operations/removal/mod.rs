@@ -6,12 +6,15 @@
 //! layout.rs ------------------------ handover.rs --------- end.rs ------------------------
 //! ```
 //!
+//! `heir.rs` has what differs if the member hands over to a successor.
+//!
 //! Each phase is written to the status before anything is done in it, and each step follows from what Garage and
 //! Kubernetes show, never from the response to an action.
 
 mod end;
 mod facts;
 mod handover;
+mod heir;
 mod layout;
 mod member;
 mod preconditions;
@@ -37,6 +40,7 @@ use crate::act::Action;
 use crate::observe::{Core, GarageView, evaluate};
 use crate::operations::maintenance::Check;
 use crate::operations::proof::Timings;
+use crate::site::runtime::layout::unsettled;
 
 /// `MemberRemoved`.
 pub(crate) type Condition = conditions::Condition<Reason>;
@@ -75,6 +79,15 @@ struct Facts<'a> {
     database: Option<DatabaseRecord>,
     proof: Proof,
     member: Member,
+    /// The other member in its place.
+    heir: Option<heir::Heir>,
+}
+
+impl Facts<'_> {
+    /// Whether the member has the role that the removal takes first. One with an heir stays a gateway.
+    fn has_role(&self, core: &Core, id: NodeId) -> bool {
+        if self.heir.is_some() { heir::stores(core, id) } else { core.layout.roles.contains_key(&id) }
+    }
 }
 
 /// The state of the proof after this reconciliation.
@@ -91,6 +104,8 @@ struct Proof {
 struct Member {
     /// The client Service routes to it, and could route to others instead.
     has_clients: bool,
+    /// The client Service routes to it, and to no other.
+    is_last_endpoint: bool,
     /// What remains to be done so that its claims outlive its GarageNode.
     retain: Vec<Action>,
     /// Deletes the Pod that may still have client connections.
@@ -162,11 +177,19 @@ fn advance(facts: &Facts<'_>, removal: &Removal) -> Result<RemovalStep, Waits> {
     if let Some(seen) = removal.layout_version.filter(|seen| core.layout.version < *seen) {
         return Err((Reason::NotObserved, format!("no node that answered has layout version {seen} yet")));
     }
+    if let (Phase::Moving | Phase::Verifying, Some(id), Some(_)) =
+        (removal.phase, removal.node_id, &facts.heir)
+        && !facts.has_role(core, id)
+        && is_lost(facts, core, removal, id)?
+        && let Some(step) = heir::drop_gateway(facts, core, removal, id)?
+    {
+        return Ok(step);
+    }
     match (removal.phase, removal.node_id) {
         (Phase::Waiting, None) => end::without_identity(facts, core, removal),
         (Phase::Waiting, Some(id)) => layout::begin(facts, core, removal, id),
         (Phase::Applying, Some(id)) => layout::apply(facts, core, removal, id),
-        (_, Some(id)) if core.layout.roles.contains_key(&id) => Ok(end::has_a_role_again(facts, removal, id)),
+        (_, Some(id)) if facts.has_role(core, id) => Ok(end::has_a_role_again(facts, removal, id)),
         (Phase::Settling, Some(id)) => layout::settle(facts, core, removal, id),
         (Phase::Moving, Some(id)) => handover::wait(facts, core, removal, id),
         (Phase::Verifying, Some(id)) => handover::verify(facts, core, removal, id),
@@ -185,7 +208,14 @@ fn is_lost(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Res
         return Ok(false);
     }
     let reason = if removal.phase == Phase::Waiting { Reason::Refused } else { Reason::MemberDown };
-    if let (Err(why), None) = (&facts.spares_a_dead_node, removal.proof_after) {
+    if facts.heir.is_some() {
+        // A8: once the layout has settled, the heir has the metadata, and the proof finds every block that it lacks.
+        let is_early = matches!(removal.phase, Phase::Waiting | Phase::Applying | Phase::Settling);
+        if heir::stores(core, id) || is_early && unsettled(core).is_some() {
+            let why = "it is down before it has handed over its metadata; bring it back, or see 'A member dies meanwhile' in the manual";
+            return Err((reason, why.to_owned()));
+        }
+    } else if let (Err(why), None) = (&facts.spares_a_dead_node, removal.proof_after) {
         return Err((reason, format!("it is down, and {why}; bring it back")));
     }
     if facts.acknowledged == Some(id) {

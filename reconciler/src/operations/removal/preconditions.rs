@@ -9,14 +9,20 @@ use holdfast_crds::operations::removal::fit::{self, Holder};
 use holdfast_crds::reports::conditions::RemovalReason as Reason;
 use holdfast_crds::text::units::count;
 
+use super::heir::{self, Heir};
 use super::{Check, Facts, Waits, is_lost};
 use crate::act::is_exactly_staged;
 use crate::observe::{Core, StagedChange, evaluate};
 use crate::site::runtime::layout::unsettled;
 
-/// The one change of the new layout version.
-pub(super) fn change(id: NodeId) -> Vec<StagedChange> {
-    vec![StagedChange { id, role: None }]
+pub(super) const STAGED_BY_ANOTHER: &str = "another client has staged layout changes; apply or revert them";
+
+/// The changes of the layout version that takes the member's partitions.
+pub(super) fn change(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<Vec<StagedChange>, Waits> {
+    facts
+        .heir
+        .as_ref()
+        .map_or_else(|| Ok(vec![StagedChange { id, role: None }]), |heir| heir.takes_over(core, id))
 }
 
 pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<(), Waits> {
@@ -24,11 +30,20 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     facts.idle.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
     // No member gets a role while this one is down, so waiting for that would never end.
     let is_up = evaluate::is_seen_up(facts.garage, core, id);
-    if let Some(other) = facts.others.iter().find(|other| is_up && !core.layout.roles.contains_key(other)) {
+    let heir = facts.heir.as_ref().map(Heir::wanted).transpose()?.map(|(heir, _)| heir);
+    let lacks_role = |other: &&NodeId| !core.layout.roles.contains_key(other) && Some(**other) != heir;
+    if let Some(other) = facts.others.iter().filter(|_| is_up).find(lacks_role) {
         return Err((Reason::WaitingForLayout, format!("node {} has yet to get its role", other.short())));
     }
     roles_are_owned(facts, core, Some(id)).map_err(|why| (Reason::Refused, why))?;
     nodes_up(facts, core, id)?;
+    if let Some(heir) = heir {
+        if !evaluate::is_heard(facts.garage, core, heir, evaluate::SILENT_AFTER) {
+            return Err((Reason::WaitingForNodes, format!("node {} is down", heir.short())));
+        }
+        is_lost(facts, core, removal, id)?;
+        seen_by_the_rest(facts, core, heir, &BTreeSet::from([heir]))?;
+    }
     rest_suffices(facts, core, id).map_err(|(reason, why)| {
         let note = if is_up {
             ""
@@ -43,13 +58,12 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     }
     nothing_is_missing(facts, core, id)?;
     // A role that is already gone may have left a version that only this removal can settle.
-    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && evaluate::is_held_up_by(core, id);
+    let is_kept_by_it = !facts.has_role(core, id) || lost && evaluate::is_held_up_by(core, id);
     if let Some(why) = unsettled(core).filter(|_| !is_kept_by_it) {
         return Err((Reason::WaitingForLayout, why));
     }
-    if is_anything_staged(core) && !is_exactly_staged(&core.layout, &change(id)) {
-        let why = "another client has staged layout changes; apply or revert them";
-        return Err((Reason::WaitingForLayout, why.to_owned()));
+    if is_anything_staged(core) && !is_exactly_staged(&core.layout, &change(facts, core, id)?) {
+        return Err((Reason::WaitingForLayout, STAGED_BY_ANOTHER.to_owned()));
     }
     Ok(())
 }
@@ -103,13 +117,21 @@ fn seen_by_the_rest(
 }
 
 fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
+    let heir = facts.heir.as_ref().map(Heir::wanted).transpose()?.filter(|(it, _)| !heir::stores(core, *it));
     let holder = |id: NodeId| {
-        let role = core.layout.roles.get(&id)?;
-        let (name, disk) = (format!("node {}", id.short()), facts.disks.get(&id).copied());
+        let has = core.layout.roles.get(&id);
+        let role = heir.filter(|(heir, _)| *heir == id).map(|(_, role)| role).or(has)?;
+        // Whatever is on the file system of a node that has no role yet is not the site's data.
+        let disk =
+            facts.disks.get(&id).map(|disk| fit::Disk { stored: has.map_or(0, |_| disk.stored), ..*disk });
+        let name = format!("node {}", id.short());
         Some(Holder { name, zone: role.zone.clone(), capacity: role.capacity?, disk })
     };
     let Some(leaving) = holder(id) else { return Ok(()) };
-    let rest: Vec<NodeId> = evaluate::storage_nodes(core).filter(|other| *other != id).collect();
+    let rest: Vec<NodeId> = evaluate::storage_nodes(core)
+        .filter(|other| *other != id)
+        .chain(heir.map(|(heir, _)| heir))
+        .collect();
     let holders: Vec<Holder> = rest.iter().copied().filter_map(holder).collect();
     let mut locations = holdfast_crds::storage::placement::Locations::default();
     for (id, node) in &facts.machines {
@@ -117,7 +139,8 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
     }
     fit::check_at(facts.factor, facts.min_zones, &leaving, &holders, &locations)
         .map_err(|why| (Reason::Refused, why))?;
-    evaluate::gateway_zones_fit(core, &change(id), facts.factor).map_err(|why| (Reason::Refused, why))?;
+    evaluate::gateway_zones_fit(core, &change(facts, core, id)?, facts.factor)
+        .map_err(|why| (Reason::Refused, why))?;
     for other in rest {
         if let Some(evaluate::Room::None(disk)) = core.nodes.get(&other).map(evaluate::room) {
             return Err((

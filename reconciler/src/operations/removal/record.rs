@@ -1,9 +1,11 @@
 //! Keeps `status.memberRemoval`: which requests count, which one is handled, and which members stay excluded (D1, D2, D11).
 
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::node::DRAIN;
 use holdfast_crds::operations::removal::{
     self, MAX_REMOVED, MemberRemoval, Removal, RemovalPhase as Phase, RemovedMember,
 };
+use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::reports::conditions::RemovalReason as Reason;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::node::GarageNode;
@@ -81,7 +83,7 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
     }
     record.ignored_requests.retain(|request| written.contains(request));
     record.min_zones = min_zones(input.observation, record.min_zones);
-    let Some(current) = current(kubernetes, &record, now) else {
+    let Some(current) = current(input.observation, &record, now) else {
         return at_rest(input, record, now);
     };
     let step = super::step(&facts::read(input, context, &record, &current, now), &current);
@@ -100,7 +102,8 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
 }
 
 /// The removal in progress, or else the first request.
-fn current(kubernetes: &KubernetesView, record: &MemberRemoval, now: Time) -> Option<Removal> {
+fn current(observation: &Observation, record: &MemberRemoval, now: Time) -> Option<Removal> {
+    let Observation { kubernetes, garage } = observation;
     if let Some(current) = record.current.as_ref().filter(|it| it.phase.is_under_way()) {
         return Some(current.clone());
     }
@@ -109,10 +112,18 @@ fn current(kubernetes: &KubernetesView, record: &MemberRemoval, now: Time) -> Op
     let node = requests.into_iter().min_by_key(|node| member::identity(node).is_some())?;
     let waiting =
         record.current.as_ref().filter(|it| it.phase == Phase::Waiting && it.garage_node == node.name_any());
+    // A7: a successor that is cancelled before it has a role has nothing to hand over, and need not run.
+    let is_cancelled = kubernetes
+        .cluster
+        .disk_replacement()
+        .is_some_and(|it| it.step == Step::Cancel && it.successor == node.member());
+    let is_unused = |id: &NodeId| {
+        is_cancelled && garage.core.as_ref().is_ok_and(|core| !core.layout.roles.contains_key(id))
+    };
     Some(Removal {
         member: node.member()?.to_string(),
         garage_node: node.name_any(),
-        node_id: member::identity(node),
+        node_id: member::identity(node).filter(|id| !is_unused(id)),
         pod_uid: member::pods(kubernetes, &node.member()?).iter().find_map(|pod| pod.uid()),
         phase: Phase::Waiting,
         since: waiting.map_or(now, |it| it.since),

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::Node;
 use super::backend::claims::kept::has_one_copy;
 use super::case::{self, Fault};
 use super::next::Consent;
-use super::requests;
+use super::{requests, successor};
 use crate::site_requests::machines::Machine;
 use crate::site_requests::pending::{Asked, pending};
 use crate::site_requests::request::Plan;
@@ -43,6 +43,9 @@ pub fn plan(
     record.was_held = requests::is_held(site, &record);
     let is_off = record.was_held && case::is_off(site, member);
     let fault = Fault::of(site, member, machine).filter(|fault| !is_off || *fault == Fault::NodeDeleted);
+    if let Some(record) = successor::begin::plan(site, request, &record, Fault::of(site, member, machine))? {
+        return Ok(record);
+    }
     let has_no_proof = case::hold_of(site, member).is_some_and(|hold| hold.unverified == Some(true))
         || site.has_hold_reason(OutOfServiceReason::NotProven);
     if record.one_copy && fault.is_none() && !consent.unverified {
@@ -267,6 +270,18 @@ pub fn cancellation(site: &Site, record: &Record, now: Time) -> (Record, String)
     });
     if record.step == Step::Cancel {
         return (continued, format!("The cancellation of the replacement of {member} continues."));
+    }
+    if let Some(successor) = &record.successor {
+        let what = match record.step {
+            Step::Retire => {
+                return (continued, format!("{member} has handed over its data and is being stopped."));
+            }
+            Step::Move => format!(
+                "The data moves back from {successor} to {member}. Keep both running until that has ended."
+            ),
+            _ => format!("{member} stays as it is, and {successor} is removed."),
+        };
+        return (continued.at(Step::Cancel, now), what);
     }
     let is_own_hold = (Step::Hold..=Step::NewDisks).contains(&record.step)
         && record.halted.is_none()

@@ -2,6 +2,7 @@
 
 use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK, REPLACE_DISK_REQUEST};
 use holdfast_crds::operations::rebuild::Turn;
+use holdfast_crds::operations::replace_disk::successor::Origin;
 use holdfast_crds::operations::replace_disk::{DiskRequest, KeptRecord, Question, Record};
 use holdfast_crds::reports::conditions::{Condition, ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::reports::status::Time;
@@ -45,6 +46,7 @@ pub enum Work {
 pub(crate) fn has_work(cluster: &GarageCluster) -> bool {
     [REPLACE_DISK, REPLACE_DISK_REQUEST, REBUILD].into_iter().any(|key| cluster.annotation(key).is_some())
         || condition(cluster, ConditionType::DiskReplaced).is_some()
+        || cluster.shared_place().is_some()
 }
 
 /// Decides for a site whose status is current, or returns what must be added to `found` first.
@@ -102,7 +104,8 @@ fn begin_request(site: &Site, request: &DiskRequest, found: &Found, now: Time) -
     if let Some(write) = begin::refuse_for_good(site, request, consent, now) {
         return Ok(Next::Write(write));
     }
-    let record = begin::plan(site, request, machine, consent, now)?;
+    let mut record = begin::plan(site, request, machine, consent, now)?;
+    record.origin = (site.cluster.new_disk_request().as_ref() != Some(request)).then_some(Origin::Cycle);
     let write = begin::first_write(site, &record, request.content, now)?;
     let question = (record.unverified && !consent.unverified).then(|| {
         let why = Fault::of(site, &record.member, machine).map_or("is held without a proof", Fault::words);
@@ -120,7 +123,7 @@ fn begin_turn(site: &Site, turn: &Turn, found: &Found, now: Time) -> Result<Next
     let write = begin::first_write(site, &record, false, now)?;
     let node = record.node.as_ref().map(ToString::to_string);
     let machine = *Inquiry::Machine(node).or_answer(found.machine.as_ref())?;
-    let first = tried(Planned { record, machine, prepares_disks: true }, found)?;
+    let first = tried(Planned { prepares_disks: record.is_untouched(), record, machine }, found)?;
     Ok(first.unwrap_or(Next::Write(write)))
 }
 

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use super::backend::{Disks, Objects};
 use super::next::{self, Facts, Next};
 use super::trial::{self, Trial, Tried};
-use super::{case, helper_pod, turn};
+use super::{case, helper_pod, successor, turn};
 use crate::site_requests::api::Permission;
 use crate::site_requests::machines::Machine;
 use crate::site_requests::{Api, Error, Site, verdict};
@@ -167,7 +167,9 @@ async fn read(api: &Api, site: &Site, record: &Record, now: Time) -> Result<Fact
         Step::Cancel => !record.was_held && record.hold_started_at.is_some(),
         _ => false,
     };
-    let disks = if needs_disks {
+    let disks = if let Some(name) = &record.successor {
+        Box::pin(successor::claims::read(api, site, record, name)).await?
+    } else if needs_disks {
         let objects = Box::pin(Objects::read(api, site, record)).await?;
         let before_hold = match record.step {
             Step::Verify => objects.lack_of_volumes(api, site, record, machine).await?,
@@ -178,7 +180,7 @@ async fn read(api: &Api, site: &Site, record: &Record, now: Time) -> Result<Fact
         Disks::default()
     };
     let (mut pod, mut trial) = (None, None);
-    if matches!(record.step, Step::SetAside | Step::NewDisks | Step::Release | Step::Cancel) {
+    if matches!(record.step, Step::SetAside | Step::NewDisks | Step::Add | Step::Release | Step::Cancel) {
         for name in helper_pod::names(&record.member.to_string()) {
             pod = Box::pin(api.get(&name)).await?.or(pod);
         }

@@ -18,6 +18,7 @@ mod inquiry;
 pub mod next;
 pub mod requests;
 pub(crate) mod standing;
+pub(crate) mod successor;
 #[cfg(test)]
 mod tests;
 pub mod text;

@@ -16,7 +16,7 @@ use super::backend::claims::kept::{self, has_one_copy};
 use super::backend::disk::aside;
 use super::case::{self, Fault};
 use super::helper_pod::{State as Check, state};
-use super::{Action, begin, check, requests, turn};
+use super::{Action, begin, check, requests, successor, turn};
 use crate::observe::kubernetes::ready_condition;
 use crate::operations::content::Obstacle;
 use crate::site_requests::machines::{Machine, has_other_identity};
@@ -87,7 +87,7 @@ impl Next {
 /// For this long after its request, a proof can be held up by the step before it, so no advice is given.
 const SETTLING_SECONDS: i64 = 60;
 /// A Pod that has had no Node for this long is replaced. The scheduler may otherwise not try it again for five minutes.
-const RESCHEDULE_SECONDS: i64 = 60;
+pub(super) const RESCHEDULE_SECONDS: i64 = 60;
 /// A deletion that takes longer than this needs an administrator.
 const DELETION_SECONDS: i64 = 120;
 
@@ -98,6 +98,9 @@ pub(crate) fn next(facts: &Facts, consent: Consent) -> Decision {
     let Facts { site, record, .. } = facts;
     if let Some(why) = verdict::barred(site).or_else(|| turn::refusal(site, record)) {
         return Ok(facts.interrupt_swap(Next::Attention(why)));
+    }
+    if let Some(name) = &record.successor {
+        return Ok(successor::next(facts, name));
     }
     if let Some(pod) = facts.trial.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
         return Ok(remove(pod, facts.now));
@@ -230,16 +233,16 @@ impl Facts {
     }
 
     /// Deletes a Pod that has done its work, without waiting for it.
-    fn tidy(&self) -> Option<Next> {
+    pub(super) fn tidy(&self) -> Option<Next> {
         let pod = self.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         pod.map(|pod| remove(pod, self.now))
     }
 
-    fn at(&self, step: Step) -> Record {
+    pub(super) fn at(&self, step: Step) -> Record {
         self.record.at(step, self.now)
     }
 
-    fn command(&self) -> String {
+    pub(super) fn command(&self) -> String {
         self.record.command(&self.site.cluster)
     }
 
@@ -621,7 +624,7 @@ impl Facts {
         Ok(Next::Write(requests::release(site, &self.at(Step::Release))?))
     }
 
-    fn create_pod(&self) -> Next {
+    pub(super) fn create_pod(&self) -> Next {
         Next::Do(self.disks.pod.iter().cloned().map(Box::new).map(Action::CreatePod).collect())
     }
 
@@ -810,7 +813,7 @@ impl Facts {
     }
 
     /// Ends a cancellation that cannot be completed. The hold stays.
-    fn give_up(&self, why: String) -> Next {
+    pub(super) fn give_up(&self, why: String) -> Next {
         Next::Write(requests::store(Some(&self.at(Step::Cancelled).with(|it| it.halted = Some(why)))))
     }
 }

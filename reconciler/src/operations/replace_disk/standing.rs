@@ -1,11 +1,13 @@
 //! Q3: what the request and the record of a site ask of the operator. Pure.
 
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_REQUEST;
+use holdfast_crds::operations::replace_disk::successor::Origin;
 use holdfast_crds::operations::replace_disk::{DiskRequest, Question, Record, Step};
 use holdfast_crds::reports::conditions::{Condition, ReplaceDiskReason as Reason};
 use holdfast_crds::reports::status::Time;
 
 use super::backend::claims::kept::ONE_COPY;
+use super::successor::begin::{cycle_request, is_cycle_withdrawn, recovered};
 use super::{begin, next, requests, text};
 use crate::site_requests::Site;
 use crate::site_requests::request::Plan;
@@ -36,6 +38,18 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
     };
     let store = |record: Option<Record>| Standing::Write(Box::new(requests::store(record.as_ref())), record);
     let (request, new) = (cluster.disk_request().and_then(Result::ok), cluster.new_disk_request());
+    let cycle = cycle_request(site);
+    // The GarageNode has yet to show that the annotation is spent.
+    let is_cycled = |it: &Record| {
+        it.origin == Some(Origin::Cycle) && cycle.as_ref().is_some_and(|cycle| it.answers(cycle))
+    };
+    if record.as_ref().is_none_or(|it| matches!(it.step, Step::Done | Step::Cancelled)) {
+        match recovered(site, now) {
+            Some(Ok(record)) => return store(Some(record)),
+            Some(Err(what)) => return Standing::Stuck(Condition::no(Reason::Replacing, what)),
+            None => {}
+        }
+    }
     match record {
         Some(record) if record.request.is_none() && !record.is_over(cluster) => {
             match new.filter(|request| record.is_adopted_by(request)) {
@@ -59,7 +73,8 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
             }
             // The last proof may need the member that the next request is about.
             let is_superseded = new.is_some() && record.step == Step::Refill;
-            if (record.is_withdrawn(cluster) || is_superseded) && may_end(site, &record, now) {
+            let is_withdrawn = record.is_withdrawn(cluster) || is_cycle_withdrawn(site, &record);
+            if (is_withdrawn || is_superseded) && may_end(site, &record, now) {
                 return store(Some(begin::cancellation(site, &record, now).0));
             }
             if record.halted.is_some() {
@@ -71,6 +86,8 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
             }
         }
         _ if new.is_some() => new.map_or(Standing::Idle(None), Standing::Requested),
+        Some(record) if is_cycled(&record) => Standing::Idle(outcome(site, Some(&record))),
+        _ if cycle.is_some() => cycle.map_or(Standing::Idle(None), Standing::Requested),
         Some(record) if record.step == Step::Cancelled && !is_needed(site, &record, request.as_ref()) => {
             store(None)
         }
@@ -87,6 +104,7 @@ fn may_end(site: &Site, record: &Record, now: Time) -> bool {
     let is_overdue = now.seconds_since(record.step_since) > RETURNS_WITHIN;
     match record.step {
         _ if record.halted.is_some() => true,
+        Step::Retire => false,
         Step::Release => is_overdue,
         Step::Replace => is_overdue && requests::withdraw(site, record).is_some(),
         Step::Refill => !record.is_over(&site.cluster),
@@ -132,7 +150,7 @@ fn paused(site: &Site, record: &Record) -> Standing {
 fn is_needed(site: &Site, record: &Record, request: Option<&DiskRequest>) -> bool {
     site.cluster.has_cancelled_turn()
         || request.is_some_and(|request| record.answers(request))
-        || record.halted.is_some() && requests::is_held(site, record)
+        || record.halted.is_some() && (record.successor.is_some() || requests::is_held(site, record))
 }
 
 /// A result counts only for a request that asks for exactly what was done.
@@ -155,8 +173,9 @@ fn outcome(site: &Site, record: Option<&Record>) -> Option<Condition<Reason>> {
         return Some(Condition::no(Reason::Spent, format!("{what}. {again}")));
     };
     let subject = text::subject(record);
+    let successor = record.successor.as_ref().map(|it| format!(" with those of {it}")).unwrap_or_default();
     let done = format!(
-        "replaced {subject} (old identity {}), and verified redundancy at {}",
+        "replaced {subject} (old identity {}){successor}, and verified redundancy at {}",
         record.identity.short(),
         record.step_since
     );

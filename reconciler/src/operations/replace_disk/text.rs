@@ -28,7 +28,16 @@ pub fn subject(record: &Record) -> String {
 pub fn title(record: &Record, step: Step) -> String {
     let swap = record.swap();
     let place = swap.to_node.map(|node| format!(" on Node {node}")).unwrap_or_default();
+    let successor = record.successor.as_ref().map(ToString::to_string).unwrap_or_default();
     match step {
+        Step::NewDisks if record.successor.is_some() => {
+            format!(
+                "Create the claims of its successor {successor}{place}, and check that their volumes are empty"
+            )
+        }
+        Step::Add => format!("Start {successor}"),
+        Step::Move => format!("Move its role and its data to {successor}, and verify redundancy"),
+        Step::Retire => "Stop the old member, and keep its claims".to_owned(),
         Step::Verify => "Verify that every block is on every node".to_owned(),
         Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
         Step::Hold => "Take the member out of service".to_owned(),

@@ -12,7 +12,7 @@ use super::check::{self, CONTAINER};
 use super::helper_pod::task::Task;
 use super::helper_pod::{self, State, state};
 use super::next::{self, Next};
-use super::{Action, begin};
+use super::{Action, begin, successor};
 use crate::backend::image_trial;
 use crate::backend::trial_pod::{self, Outcome};
 use crate::controller_runtime::admission::Freed;
@@ -79,7 +79,13 @@ impl<'a> Trial<'a> {
         };
         begin::check_nodes(site, record, machine, target.as_ref())?;
         let preview = self.objects.preview(site, &record.swap(), volumes)?;
-        if preview.may_get_same_disk && !record.pause && !record.is_rebuild && machine == Machine::Ready {
+        if let (Some(name), Objects::Claims(member)) = (&record.successor, &self.objects) {
+            Box::pin(successor::claims::check_plan(api, site, record, member, name)).await?;
+        } else if preview.may_get_same_disk
+            && !record.pause
+            && !record.is_rebuild
+            && machine == Machine::Ready
+        {
             return Err(Error::refused(format!(
                 "nothing was changed, because the provisioner would probably create the new volumes of {} on the same disk as the old \
                  ones. Add --pause to swap that disk while the member is stopped, or name another Node with --to-node",

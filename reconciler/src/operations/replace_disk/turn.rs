@@ -1,6 +1,7 @@
 //! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof.
 
 use holdfast_crds::operations::rebuild::{MemberRebuild, Turn};
+use holdfast_crds::operations::removal::fit;
 use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
 use holdfast_crds::reports::conditions::{ConditionType, RebuildReason};
 use holdfast_crds::reports::status::Time;
@@ -72,13 +73,15 @@ pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error>
         return Err(Error::refused(what));
     }
     let mut request = DiskRequest::new(member, turn.node_id, String::new());
-    request.new = selection(turn.replaces_data);
+    request.add_first = fit::factor(&site.cluster) < 3;
+    request.new = selection(turn.replaces_data || request.add_first);
     let planned = begin::plan(site, &request, machine, Consent::default(), now)?;
     if planned.was_held || planned.unverified {
         return Err(Error::refused(format!("{} is held; release it first", planned.member)));
     }
     let is_recent = site.cluster.verified_at().is_some_and(|at| now.seconds_since(at) <= REUSED_FOR);
-    let first = if is_recent && kept::valid_proof(site).is_some() { Step::Hold } else { Step::Verify };
+    let is_proven = is_recent && kept::valid_proof(site).is_some();
+    let first = if is_proven && planned.first == Step::Verify { Step::Hold } else { planned.first };
     Ok(planned.with(|it| {
         (it.is_rebuild, it.pause, it.first, it.step) = (true, false, first, first);
         it.request = site.cluster.rebuild_token().map(str::to_owned);

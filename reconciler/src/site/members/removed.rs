@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
 use holdfast_crds::operations::removal::{RemovalPhase, RemovedMember};
+use holdfast_crds::operations::replace_disk::successor::is_successor_name;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::core::v1::Pod;
@@ -14,6 +15,9 @@ use super::member::list;
 use crate::observe::KubernetesView;
 use crate::site::pods;
 use crate::site::problem::{Condition, Problem};
+
+/// The most claims in one message. It names the next ones when these are deleted.
+const NAMED_CLAIMS: usize = 12;
 
 fn removed(view: &KubernetesView) -> &[RemovedMember] {
     view.cluster.member_removal().map_or(&[], |record| &record.removed)
@@ -78,17 +82,40 @@ pub(crate) fn withdrawn(view: &KubernetesView) -> Option<NodeId> {
     view.cluster.removal().filter(|it| it.phase == RemovalPhase::Withdrawn)?.node_id
 }
 
-/// Whether this Pod belongs to the member that is being removed.
+/// Whether this Pod belongs to the member that is being removed. One with a successor keeps its clients until the layout has settled.
 pub(crate) fn is_pod_leaving(view: &KubernetesView, pod: &Pod) -> bool {
-    view.cluster.removal_under_way().is_some()
-        && pods::member_of(pod).is_some_and(|member| is_leaving(view, &member))
+    let Some(removal) = view.cluster.removal_under_way() else { return false };
+    let is_early = matches!(removal.phase, RemovalPhase::Applying | RemovalPhase::Settling);
+    pods::member_of(pod).is_some_and(|member| {
+        is_leaving(view, &member) && !(is_early && view.cluster.partner_of(&member).is_some())
+    })
 }
 
-/// Names the removed members that the spec still describes.
+/// Whether another member has the place of this one in the default group.
+fn was_replaced(view: &KubernetesView, member: &RemovedMember) -> bool {
+    let (name, mut entries) = (&member.member, view.cluster.status.iter().flat_map(|it| &it.group_members));
+    entries.clone().all(|it| it.garage_node != *name)
+        && (is_successor_name(name) || entries.any(|it| it.slot == *name))
+}
+
+/// Names the removed members that the spec still describes, and the claims that replaced members have left.
 pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
-    let described =
-        removed(view).iter().filter(|member| member.excluded).filter_map(RemovedMember::member_name);
-    let described: BTreeSet<MemberName> = described.collect();
+    let (replaced, described): (Vec<_>, Vec<_>) =
+        removed(view).iter().filter(|member| member.excluded).partition(|member| was_replaced(view, member));
+    let left = replaced.into_iter().flat_map(|member| {
+        old_claims(view, member).into_iter().filter(|claim| other_user(view, &member.member, claim).is_none())
+    });
+    let left: Vec<String> = left.take(NAMED_CLAIMS).collect();
+    if condition.is_true() && !left.is_empty() {
+        condition.message = format!(
+            "{}; members that have handed over their data left claims, which you can remove with `kubectl delete pvc -n {} {}`",
+            condition.message,
+            view.cluster.namespace().unwrap_or_default(),
+            left.join(" ")
+        );
+    }
+    let described: BTreeSet<MemberName> =
+        described.into_iter().filter_map(RemovedMember::member_name).collect();
     if condition.is_true() && !described.is_empty() {
         let who = list(&described, "was", "were");
         condition.message = format!(

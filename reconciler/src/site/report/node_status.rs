@@ -11,8 +11,8 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
-use super::snapshot_status;
 use super::status::{seconds, whole};
+use super::{cycle_status, snapshot_status};
 use crate::act::{Action, Kind, Target};
 use crate::controller_runtime::status_merge::{merge_conditions, replacing};
 use crate::garage::Version;
@@ -44,7 +44,10 @@ pub(crate) fn plan(
         if let Some(refill) = refills.get(&member.name) {
             wanted.insert("refill".into(), replacing(&record.value["status"]["refill"], &json!(refill)));
         }
-        let changed = difference(&record.value["status"], wanted);
+        let mut changed = difference(&record.value["status"], wanted);
+        if let Some(name) = member.name.garage_node() {
+            cycle_status::add(&mut changed, &input.observation.kubernetes, name, now);
+        }
         if !changed.is_empty() {
             actions.push(Action::MergeStatus {
                 target: Target::namespaced(Kind::GarageNode, &site.id.namespace, &record.name),

@@ -89,6 +89,11 @@ pub(crate) fn plan(
         {
             continue;
         }
+        // A5: only the removal moves the partitions between two members of one place.
+        let is_shared = input.observation.kubernetes.cluster.partner_of(&member.name).is_some();
+        if is_shared && !core.layout.roles.get(&id).is_some_and(Role::is_storage) {
+            continue;
+        }
         // Persisted in a reconcile of its own before the first layout write, so that a role never lacks its record.
         if member.record.and_then(crate::site::members::record::Record::node_id) != Some(id) {
             continue;

@@ -1,6 +1,7 @@
 //! Makes the request, and follows the rebuild until it ends.
 
 use holdfast_crds::operations::rebuild::wanted_volumes;
+use holdfast_crds::operations::removal::fit;
 use holdfast_crds::operations::replace_disk::{METADATA, Record, Selection, Step, Swap};
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
@@ -40,7 +41,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
             crate::request::ask("\nThe operator takes the turns, also after this command has ended.")?;
         }
     }
-    if has_work && !arguments.dry_run {
+    if has_work && !arguments.dry_run && fit::factor(&site.cluster) >= 3 {
         Box::pin(retain(api, &site, &intent)).await?;
     }
     let token = intent.token.clone();
@@ -88,7 +89,8 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 
 /// Refuses a user who would lack a permission when a member is stopped, and a class that does not exist.
 async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Result<(), Failure> {
-    let members = site.members().filter_map(GarageNode::member);
+    // The operator gives a member its successor without help.
+    let members = site.members().filter_map(GarageNode::member).filter(|_| fit::factor(&site.cluster) >= 3);
     let needed: std::collections::BTreeSet<_> =
         members.flat_map(|member| permissions(&Swap::new(&member, &Selection::All))).collect();
     for permission @ (verb, resource, _) in needed {

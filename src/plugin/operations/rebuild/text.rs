@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use holdfast_crds::operations::removal::fit;
 use holdfast_crds::storage::claims::Volume;
 use holdfast_crds::text::units::count;
 
@@ -29,6 +30,11 @@ pub fn plan(site: &Site, intent: &Intent) -> String {
             group.all().filter_map(Volume::describe).collect::<Vec<_>>().join(", ")
         );
     }
+    if fit::factor(cluster) < 3 {
+        return text
+            + "\nEach member gets a successor on new claims, and is stopped only when that has all its data. The site serves clients \
+               meanwhile, and needs room for both. The old claims are kept.\n";
+    }
     text + "\nEach member is stopped after a proof, starts on empty metadata with a new identity, and is refilled from the others. Its data \
             volumes are replaced only for another class or a smaller size. The site serves clients meanwhile, but cannot lose another member. \
             Nothing is erased.\n"
@@ -48,6 +54,13 @@ pub fn result(site: &Site) -> String {
             if is_proven { "may be deleted" } else { "must be kept until a new proof verifies the site" };
         let path = pool.metadata.host_path.trim_end_matches('/');
         let _ = writeln!(text, "  {path}/before-rebuild-* on the Nodes of pool {}: {what}", pool.name);
+    }
+    if fit::factor(&site.cluster) < 3 {
+        let _ = writeln!(
+            text,
+            "The old claims are kept. NodeLocalPoolsReady names them in `kubectl holdfast status{} --view long`.",
+            site.arguments()
+        );
     }
     match &site.volumes {
         Err(why) => {

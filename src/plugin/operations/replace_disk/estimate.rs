@@ -4,6 +4,8 @@ use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::text::units::decimal_size;
 
+use holdfast_reconciler::operations::proof::Timings;
+
 use crate::cluster::Site;
 use crate::estimate::{Proof, about};
 use holdfast_crds::operations::replace_disk::{Record, Step};
@@ -17,6 +19,18 @@ pub fn seconds_left(site: &Site, record: &Record, now: Time) -> i64 {
     let of = |step: Step| match step {
         Step::Verify | Step::Refill if step == record.step => proof(step).left(site, now),
         Step::Verify | Step::Refill => proof(step).whole(),
+        // G59: the member offers its blocks only ten minutes after its tables.
+        Step::Move
+            if step == record.step
+                && site.cluster.removal().is_some_and(|it| it.needed_proof().is_some()) =>
+        {
+            proof(Step::Refill).left(site, now)
+        }
+        Step::Move => {
+            let emptied_at = site.cluster.removal_under_way().and_then(|it| it.emptied_at);
+            let waited = emptied_at.map_or(0, |at| now.seconds_since(at));
+            (Timings::default().quiet_min - waited).max(0) + proof(Step::Refill).whole()
+        }
         _ => SHORT_STEP,
     };
     record.steps().into_iter().filter(|step| *step >= record.step).map(of).sum()
@@ -31,14 +45,14 @@ pub fn text(site: &Site, record: &Record, now: Time) -> String {
     // During the refill, the rate of copying gives a better estimate.
     rest.extend(
         used(site, record)
-            .filter(|_| record.step < Step::Refill)
+            .filter(|_| record.step < Step::Refill && record.step != Step::Retire)
             .map(|bytes| format!("the time to copy up to {}", decimal_size(bytes))),
     );
     let rest = if rest.is_empty() { String::new() } else { format!(", plus {}", rest.join(" and ")) };
     format!("{}{rest}", about(seconds_left(site, record, now)))
 }
 
-/// What another member stores. The member's own disk may be gone, or already new. A volume that is a directory on a larger disk shows
+/// What the member hands over, or else what another member stores. The member's own disk may be gone, or already new. A volume that is a directory on a larger disk shows
 /// the usage of that disk, so the capacity of the role limits it.
 fn used(site: &Site, record: &Record) -> Option<u64> {
     let stored = |node: &GarageNode| {
@@ -52,5 +66,8 @@ fn used(site: &Site, record: &Record) -> Option<u64> {
                 .map_or(used, |capacity| used.min(capacity)),
         )
     };
+    if record.successor.is_some() {
+        return site.record_of(&record.member).and_then(stored);
+    }
     site.members().filter(|node| node.member().as_ref() != Some(&record.member)).filter_map(stored).min()
 }

@@ -49,6 +49,10 @@ pub fn stored(site: &Site) -> Result<Option<Record>, Failure> {
 /// Whether a word names the member of a record. After a move, its old Node and its GarageNode may name no member.
 fn names(site: &Site, record: &Record, word: &str) -> bool {
     match request::member_named(site, word) {
+        // Afterwards, the name of a successor asks for another replacement, but that of its Node does not.
+        Ok(member) if Some(&member) == record.successor.as_ref() => {
+            !record.is_over(&site.cluster) || word != member.to_string() && word != format!("{member}-0")
+        }
         Ok(member) => member == record.member || Some(member) == record.swap().successor(),
         Err(_) => {
             word == record.member.to_string()
@@ -62,6 +66,7 @@ fn with_flags(mut request: DiskRequest, arguments: &Arguments) -> DiskRequest {
     request.new = arguments.new.clone().unwrap_or(request.new);
     request.to_node = arguments.to_node.clone().or(request.to_node);
     request.pause |= arguments.pause;
+    request.add_first |= arguments.add_first;
     if !arguments.allow_system_disk.is_empty() {
         request.on_system_disk.clone_from(&arguments.allow_system_disk);
     }
@@ -267,6 +272,12 @@ pub fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failure> {
     if !names(site, &stored, word) {
         return refuse(format!(
             "the replacement in progress is that of {member}; name that member to cancel it"
+        ));
+    }
+    if stored.step == Step::Retire {
+        return refuse(format!(
+            "{member} has handed over its data and is being stopped, so its replacement can only be finished; follow it with `{}`",
+            stored.command(cluster)
         ));
     }
     let is_own = cluster

@@ -42,6 +42,9 @@ pub struct Arguments {
     /// Move the member to this Node
     #[arg(long, value_name = "NODE")]
     to_node: Option<KubernetesNodeName>,
+    /// Start a successor on new claims, and stop the member only when that has its data. This is the default with replication factor 1 or 2
+    #[arg(long, conflicts_with_all = ["new", "pause", "content", "unverified", "swapped", "cancel"])]
+    add_first: bool,
     /// On claims, wait for a physical swap before the new claims are created. A pool always waits for it
     #[arg(long)]
     pause: bool,
@@ -63,7 +66,7 @@ pub struct Arguments {
     /// Show the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// End the replacement. Until the member has been started on new volumes, it gets its old ones back
+    /// End the replacement. Until the member has been started on new volumes, it gets its old ones back. A successor gives the data back
     #[arg(long, conflicts_with_all = ["again", "swapped"])]
     cancel: bool,
     /// Begin another replacement of a member whose disks were replaced within the last day

@@ -202,6 +202,14 @@ impl Run<'_> {
         if record.step == Step::Cancel || record.is_over(&site.cluster) {
             return print(&format!("{}: {case}\n", site.name()));
         }
+        if record.successor.is_some() {
+            // The operator takes every step, and may already have removed the member.
+            if *is_new && !planned.intent.is_begun {
+                let trial = Box::pin(Trial::read(self.api, site, record, planned.machine)).await?;
+                Box::pin(trial.check_plan(&[])).await?;
+            }
+            return print(&text::plan(site, record, case, &[], now()));
+        }
         let swap = record.swap();
         let trial = Box::pin(Trial::read(self.api, site, record, planned.machine)).await?;
         let volumes = if swap.is_tied_to_node() { Vec::new() } else { self.api.volumes().await? };

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use holdfast_crds::names::label;
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::reports::explain::Urgency;
 use holdfast_crds::reports::status::Time;
@@ -38,6 +39,11 @@ pub fn case(record: &Record, fault: Option<Fault>) -> String {
             "The disk may be dead: {member} {}. If it is only restarting, wait for it instead.",
             fault.words()
         ),
+        None if record.successor.is_some() => {
+            format!(
+                "The disk works: {member} serves clients until a successor on new volumes has all its data."
+            )
+        }
         None if record.was_held => format!("A hold of {member} is already requested."),
         None if record.unverified => format!("{member} appears to work, but --unverified skips the proof."),
         None => format!("The disk works: {member} is up, so redundancy is verified before it is stopped."),
@@ -59,10 +65,12 @@ pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time)
     }
     let _ = writeln!(
         text,
-        "{subject} takes {}. Keep the other members running until it ends.",
-        estimate::text(site, record, now)
+        "{subject} takes {}. Keep {} running until it ends.",
+        estimate::text(site, record, now),
+        if record.successor.is_some() { "all members" } else { "the other members" }
     );
-    if record.changes_identity() && site.cluster.spec.replication_factor() == 2 {
+    if record.changes_identity() && record.successor.is_none() && site.cluster.spec.replication_factor() == 2
+    {
         text += "With replication.factor 2, you must give the new identity its role manually: see 'With two members' in the manual.\n";
     }
     text
@@ -109,6 +117,14 @@ pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
         if is_proven { ", and verified full redundancy.\n" } else { ", but the proof is no longer valid.\n" };
     let member = record.member.to_string();
     match &site.volumes {
+        _ if record.successor.is_some() => {
+            let successor = record.successor.as_ref().map(ToString::to_string).unwrap_or_default();
+            let _ = writeln!(
+                text,
+                "{successor} has its place now. {}",
+                kept_claims(site, &record.member.to_string())
+            );
+        }
         _ if record.swap().in_place.is_some() => {
             let directory = aside::directory(record.identity);
             let _ = writeln!(
@@ -147,6 +163,15 @@ pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
     text + &how_to_untaint(record, machine)
 }
 
+/// How to find the claims of a member that has left its place.
+fn kept_claims(site: &Site, member: &str) -> String {
+    format!(
+        "The claims of {member} are kept: kubectl get pvc -n {} -l {}={member}",
+        site.namespace(),
+        label::NODE
+    )
+}
+
 fn how_to_untaint(record: &Record, machine: Machine) -> String {
     let node = record.node.as_ref().filter(|_| machine == Machine::DeclaredOff);
     node.map(|node| format!("If Node {node} returns, run `{}`.\n", Machine::untaint_command(node.as_str())))
@@ -155,10 +180,10 @@ fn how_to_untaint(record: &Record, machine: Machine) -> String {
 
 /// The result of a cancellation.
 pub fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
-    let volumes = if record.swap().is_tied_to_node() {
-        ""
-    } else {
-        " Volumes that got the reclaim policy Retain for it keep that."
+    let volumes = match &record.successor {
+        Some(successor) => format!(" {}", kept_claims(site, &successor.to_string())),
+        None if record.swap().is_tied_to_node() => String::new(),
+        None => " Volumes that got the reclaim policy Retain for it keep that.".to_owned(),
     };
     format!(
         "{}: the replacement of {} is cancelled.{volumes}\n{}  next: run `kubectl holdfast status{}`\n",

@@ -314,7 +314,7 @@ fn the_member_is_restarted_only_if_its_pod_can_return(#[case] spec: Value, #[cas
         world.edit(Kind::Node, name, |node| node["spec"] = spec.clone());
     }
     let member = with_input(&world, |input| {
-        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None)
+        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None, false)
     });
     assert_eq!(member.disconnect.is_some(), restarts);
 }
@@ -349,7 +349,7 @@ fn the_member_is_not_restarted_without_its_secret() {
     let mut world = group("Moving");
     world.remove(Kind::Secret, "site-a-rpc-secret");
     let member = with_input(&world, |input| {
-        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None)
+        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None, false)
     });
     assert_eq!(member.disconnect, None);
 }

@@ -70,7 +70,9 @@ pub fn facts<'a>(
         suspects: BTreeSet::new(),
         database: None,
         proof: Proof::default(),
+        heir: None,
         member: Member {
+            is_last_endpoint: false,
             has_clients: false,
             retain: Vec::new(),
             disconnect: None,

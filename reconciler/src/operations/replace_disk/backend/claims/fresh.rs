@@ -45,7 +45,7 @@ pub(crate) fn preview(
 }
 
 /// Whether a provisioner created this volume for its claim, on a disk of this Node.
-pub(super) fn is_provisioned_on(volume: &PersistentVolume, node: &str) -> bool {
+pub(crate) fn is_provisioned_on(volume: &PersistentVolume, node: &str) -> bool {
     let affinity = volume.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref());
     let terms = affinity.into_iter().flat_map(|required| &required.node_selector_terms);
     let requirements =
@@ -193,7 +193,7 @@ pub async fn refusal(api: &Api, member: &Member, selection: &Selection) -> Optio
 }
 
 /// One claim that takes as much of a quota for storage as these do; `None` unless there are several of one class.
-pub(super) fn as_one(claims: &[PersistentVolumeClaim]) -> Option<PersistentVolumeClaim> {
+pub(crate) fn as_one(claims: &[PersistentVolumeClaim]) -> Option<PersistentVolumeClaim> {
     let [first, _, ..] = claims else { return None };
     let class = |claim: &PersistentVolumeClaim| claim.spec.as_ref()?.storage_class_name.clone();
     let size = |claim: &PersistentVolumeClaim| {

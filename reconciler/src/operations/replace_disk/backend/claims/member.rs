@@ -1,10 +1,13 @@
 //! Reads the workload and the claims of a member on claims.
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::operations::replace_disk::{METADATA, Selection};
+use holdfast_crds::names::label;
+use holdfast_crds::operations::replace_disk::{METADATA, Selection, is_storage};
 use holdfast_crds::storage::claims::{Volume, Volumes};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{
+    PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, Volume as PodVolume,
+};
 use kube::ResourceExt as _;
 
 use super::kept;
@@ -74,6 +77,60 @@ impl Member {
             has_pod,
             node_exists,
         })
+    }
+
+    /// The successor of this member, as the default group will create it. It has no objects yet but its claims.
+    pub(crate) async fn successor(&self, api: &Api, site: &Site, name: &MemberName) -> Result<Self, Error> {
+        let (tier, volumes) =
+            site.cluster.spec.storage.as_ref().zip(site.cluster.group_volumes()).ok_or_else(|| {
+                Error::refused("spec.storage has no usable default group; see NodeLocalPoolsReady")
+            })?;
+        let (own, mut workload) = (name.to_string(), self.workload.clone());
+        let spec = workload.spec.get_or_insert_default();
+        spec.volume_claim_templates = None;
+        for metadata in [&mut workload.metadata, spec.template.metadata.get_or_insert_default()] {
+            metadata.name = Some(own.clone());
+            metadata.labels.get_or_insert_default().insert(label::NODE.to_owned(), own.clone());
+        }
+        // The member may have kept rules that the spec has changed since (N65).
+        let pod = spec.template.spec.get_or_insert_default();
+        pod.node_selector = Some(tier.pod.node_selector.clone());
+        pod.affinity.clone_from(&tier.pod.affinity);
+        pod.tolerations = Some(tier.pod.tolerations.clone());
+        pod.topology_spread_constraints = Some(tier.pod.topology_spread_constraints.clone());
+        let of_pod = pod.volumes.get_or_insert_default();
+        of_pod.retain(|volume| !is_storage(&volume.name));
+        of_pod.extend(volumes.all().map(|volume| PodVolume {
+            name: volume.name.clone(),
+            persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
+                claim_name: volume.claim_name(&own),
+                read_only: None,
+            }),
+            ..PodVolume::default()
+        }));
+        let (mounted, mut found) = (plan::mounted(&workload, Some(&volumes)), Vec::new());
+        for one in &mounted {
+            found.push(Box::pin(find(api, site, one)).await?);
+        }
+        // Its own GarageNode has no UID yet.
+        let declared =
+            Some((self.declared.as_ref().map(|(uid, _)| uid.clone()).unwrap_or_default(), volumes));
+        Ok(Self {
+            name: name.clone(),
+            workload,
+            mounted,
+            found,
+            old: Vec::new(),
+            declared,
+            has_pod: false,
+            node_exists: false,
+        })
+    }
+
+    /// The Pod of a [`Self::successor`].
+    pub(crate) fn pod(&self) -> Pod {
+        let template = self.workload.spec.clone().unwrap_or_default().template;
+        Pod { metadata: template.metadata.unwrap_or_default(), spec: template.spec, status: None }
     }
 
     /// What shows that it is stopped.
