@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_tests::balancer::Balancer;
 use holdfast_tests::bed::{Bed, assets};
@@ -12,7 +12,7 @@ use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::steps::{Admin, Result, WITHIN, eventually};
@@ -31,6 +31,7 @@ pub struct Fixture {
     reader: Option<(CancellationToken, JoinHandle<(u64, Vec<String>)>)>,
     address: SocketAddr,
     _route: Balancer,
+    _log: JoinSet<()>,
 }
 
 /// A site with one member on each Node, which is not applied yet.
@@ -69,6 +70,8 @@ impl Fixture {
         let site = &admin.site;
         site.wait_up_within(bed, WITHIN).await?;
         let (route, address) = Balancer::for_clients(bed, &site.namespace, &site.name).await?;
+        let mut log = JoinSet::new();
+        log.spawn(narrate(bed.clone(), site.clone()));
         let members = site.members(bed).await?;
         let bucket = async |name| site.store(&members, name).await.map(|it| it.at(address).reconnecting());
         let load = |store: Store| Load::new(Arc::new(store));
@@ -79,6 +82,7 @@ impl Fixture {
             reader: None,
             address,
             _route: route,
+            _log: log,
             admin,
         };
         own.until_served().await?;
@@ -194,9 +198,7 @@ impl Fixture {
     pub async fn reports(&self, words: &str) -> Result<String> {
         let message =
             |site: &Value| condition(site, REPLACED)["message"].as_str().unwrap_or_default().to_owned();
-        let found = message(&self.until(words, |site| message(site).contains(words)).await?);
-        println!("{}: {found}", self.admin.site.namespace);
-        Ok(found)
+        Ok(message(&self.until(words, |site| message(site).contains(words)).await?))
     }
 
     /// Waits until the removal of a member is in one of these phases.
@@ -253,6 +255,20 @@ impl Fixture {
         eventually("every object is read", async || self.read_back().await).await?;
         self.start_clients(Duration::from_millis(100));
         Ok(())
+    }
+}
+
+/// Prints each message of `DiskReplaced`, so that the log of a failure shows how far the replacement came.
+async fn narrate(bed: Arc<Bed>, site: Site) {
+    let (begun, mut last) = (Instant::now(), Value::Null);
+    loop {
+        if let Ok(cluster) = site.get(&bed.client).await {
+            let message = condition(&cluster.data, REPLACED)["message"].clone();
+            if message != std::mem::replace(&mut last, message.clone()) {
+                println!("{} after {} s: {message}", site.namespace, begun.elapsed().as_secs());
+            }
+        }
+        sleep(Duration::from_secs(1)).await;
     }
 }
 

@@ -69,15 +69,22 @@ pub async fn the_only_member_moves_to_another_class_on_its_node_after_one_apply(
     assert_eq!(site.admin.kubectl("get pvc -o name").await?.lines().count(), 2);
     site.admin.kubectl("delete resourcequota strict").await?;
 
-    eventually("the GarageNode names its successor", async || {
-        let node = node_status(&site, MEMBER).await?;
-        let (status, reason) = (&node["status"], &condition(&node, "Cycling")["reason"]);
-        let is_shown = status["cyclePhase"] == "Syncing" && status["cycleSiblingName"] == SUCCESSOR;
-        let is_shown = is_shown && status["cycleSiblingNodeId"].is_string() && reason == "SiblingSyncing";
-        if is_shown { Ok(()) } else { Err(status.to_string().into()) }
-    })
-    .await?;
+    let shows = async |phase: &str, reason: &str| {
+        eventually("the GarageNode names its successor", async || {
+            let node = node_status(&site, MEMBER).await?;
+            let status = &node["status"];
+            let is_shown = status["cyclePhase"] == phase && status["cycleSiblingName"] == SUCCESSOR;
+            let is_shown = is_shown
+                && status["cycleSiblingNodeId"].is_string()
+                && condition(&node, "Cycling")["reason"] == reason;
+            if is_shown { Ok(()) } else { Err(status.to_string().into()) }
+        })
+        .await
+    };
+    shows("Syncing", "SiblingSyncing").await?;
+    site.removal_of(MEMBER, &["Verifying"]).await?;
     assert!(site.admin.eviction_is_refused(MEMBER).await?);
+    shows("Draining", "Draining").await?;
     site.admin.wait_for("rebuild").await?;
     let members = site.has_members(&[SUCCESSOR]).await?;
     assert!(!site.admin.site.role_ids(&members[0]).await?.contains(&identity));

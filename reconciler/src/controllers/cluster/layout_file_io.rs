@@ -13,7 +13,8 @@ pub(super) async fn save(
 ) -> Result<(), Error> {
     let due = layout_file::to_save(&observation.garage);
     // A layout that was lost starts again at the same version.
-    memory.saved_layout = memory.saved_layout.filter(|it| Some(*it) == due);
+    memory.saved_layout =
+        memory.saved_layout.filter(|it| Some(*it) == due && !layout_file::awaits_save(&observation.garage));
     let Some((id, _)) = due.filter(|_| memory.saved_layout.is_none()) else { return Ok(()) };
     let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
     let Some(endpoint) = endpoints.iter().find(|it| it.node == Some(id)) else { return Ok(()) };

@@ -56,6 +56,18 @@ pub(crate) fn plan(
             });
         }
     }
+    // A member that is being stopped is no longer in the roster.
+    let view = &input.observation.kubernetes;
+    let stopped = view.cluster.leaving_member().filter(|member| !members.all.contains_key(member));
+    if let Some(node) = stopped.and_then(|member| view.garage_nodes.as_ref()?.get(member.garage_node()?)) {
+        let mut changed = Map::new();
+        cycle_status::add(&mut changed, view, &node.name_any(), now);
+        actions.extend((!changed.is_empty()).then(|| Action::MergeStatus {
+            target: Target::namespaced(Kind::GarageNode, &site.id.namespace, &node.name_any()),
+            resource_version: node.resource_version().unwrap_or_default(),
+            status: Value::Object(changed),
+        }));
+    }
 }
 
 /// The write, if one is due, for a GarageNode that is no member: a gateway, or an external node.

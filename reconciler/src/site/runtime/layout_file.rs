@@ -18,6 +18,15 @@ pub(crate) fn to_save(garage: &GarageView) -> Option<(NodeId, LayoutVersion)> {
         .then_some((id, core.layout.version))
 }
 
+/// G73: whether the only node has synced the current version, and retires the older one only when its layout is saved.
+pub(crate) fn awaits_save(garage: &GarageView) -> bool {
+    let tracker = |(id, version): (NodeId, LayoutVersion)| {
+        let tracker = garage.core.as_ref().ok()?.history.trackers.as_ref()?.get(&id)?;
+        Some(tracker.sync >= version && tracker.sync_ack < version)
+    };
+    to_save(garage).and_then(tracker).unwrap_or(false)
+}
+
 /// Whether the only node that the layout had runs with its identity, but without a layout. The site then gets a first layout again.
 pub(crate) fn is_lost(view: &KubernetesView, failed: &FailedReads) -> bool {
     let cluster = &view.cluster;
