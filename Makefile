@@ -134,7 +134,7 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals refills clients sites buckets \
-  standalone sizes proofs waits evidence large restores rolling factor gateways kubelets compatibility
+  standalone sizes proofs waits evidence large restores rolling successors factor gateways kubelets compatibility
 TESTS := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -206,13 +206,16 @@ soak-evidence:
 
 soak-large:
 	tests/assets.sh bench
-	tests/suite.sh catch_up_large
+	tests/suite.sh catch_up_large successor_large
 
 soak-restores:
 	tests/suite.sh restore kubelet_copies
 
 soak-rolling:
 	tests/suite.sh rolling_rebuild
+
+soak-successors:
+	tests/suite.sh successor
 
 soak-factor:
 	tests/suite.sh factor

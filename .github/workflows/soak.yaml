@@ -37,6 +37,7 @@ jobs:
           - large
           - restores
           - rolling
+          - successors
           - factor
           - gateways
           - kubelets

@@ -144,7 +144,7 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
     }
     checked.map_err(|why| refuse(format_args!("{why}")))?;
     let warning = format!(
-        "{REBUILD}: the operator now stops and refills one member at a time, and rollouts wait until that is complete or paused. Follow \
+        "{REBUILD}: the operator now rebuilds one member at a time, and rollouts wait until that is complete or paused. Follow \
          it with `kubectl holdfast rebuild -n {} {}`",
         new.namespace, new.name
     );

@@ -143,7 +143,13 @@ impl Parts {
         if let Some(pool) = self.pool.as_mut().filter(|_| !past.group_members.is_empty()) {
             let have =
                 pool.fields.get("groupMembers").and_then(Value::as_array).into_iter().flatten().cloned();
-            let all = have.chain(past.group_members.iter().map(|member| json!(member))).collect();
+            // A saved entry knows more than one that the labels of the claims stand in for.
+            let is_unsaved =
+                |it: &Value| past.group_members.iter().all(|saved| it["garageNode"] != saved.garage_node);
+            let all = have
+                .filter(is_unsaved)
+                .chain(past.group_members.iter().map(|member| json!(member)))
+                .collect();
             pool.fields.insert("groupMembers".to_owned(), all);
         }
     }

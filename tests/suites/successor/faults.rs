@@ -39,8 +39,9 @@ pub async fn a_block_that_cannot_be_delivered_stops_the_replacement_until_it_is_
 
     let message = site.reports(r#""the only copy" in bucket "stored""#).await?;
     assert!(message.contains("block purge") && !message.contains("object-"), "{message}");
-    let is_stalled = |it: &serde_json::Value| condition(it, "FullyReplicated")["reason"] == "Stalled";
-    let cluster = site.until("the proof has given up", is_stalled).await?;
+    let is_missing = |it: &serde_json::Value| condition(it, "FullyReplicated")["reason"] == "BlockErrors";
+    site.removal_of(MEMBER, &["Verifying"]).await?;
+    let cluster = site.until("the proof reports the block", is_missing).await?;
     assert_eq!(condition(&cluster, REPLACED)["reason"], "Blocked");
     assert_eq!(site.admin.site.members(&bed).await?.len(), 2, "the old member still runs");
     let successor = site.admin.site.claim_member(&bed, SUCCESSOR).await?;
@@ -92,8 +93,7 @@ pub async fn with_three_copies_a_member_that_dies_after_its_metadata_has_moved_i
 
 /// The calls are those of the commands in "A member dies meanwhile".
 pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed: Arc<Bed>) -> TestResult {
-    let mut site = Fixture::new(&bed, site("back", 1, 1)).await?;
-    site.finish().await?;
+    let site = Fixture::idle(&bed, site("back", 1, 1)).await?;
     site.add_volumes("back-2", FIRST, claims::CLASS).await?;
     let (own, old) = (&site.admin.site, site.admin.site.claim_member(&bed, MEMBER).await?);
     let role = own.admin_get(&old, "GetClusterLayout").await?["roles"][0].clone();
@@ -120,5 +120,46 @@ pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed:
     site.admin.kubectl("delete node back-2").await?;
     site.has_members(&[MEMBER]).await?;
     own.wait_up_within(&bed, WITHIN).await?;
+    site.read_back().await
+}
+
+pub async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Bed>) -> TestResult {
+    let (mut site, node) = (Fixture::idle(&bed, site("tired", 1, 1)).await?, "tired-1");
+    site.add_volumes(node, "second", claims::CLASS).await?;
+    let identity = site.admin.site.identity(&bed, MEMBER).await?;
+    let request = json!({REQUEST: format!("{MEMBER}/{identity}")});
+    site.apply(request.clone()).await?;
+
+    println!("the old member's GarageNode, and then the GarageCluster without its dependents");
+    site.removal_of(MEMBER, &["Moving"]).await?;
+    site.admin.kubectl(&format!("delete garagenode {MEMBER}")).await?;
+    site.removal_of(MEMBER, &["Withdrawn", "Waiting", "Applying", "Settling"]).await?;
+    site.removal_of(MEMBER, &["Moving", "Verifying"]).await?;
+    site.admin.kubectl("delete garagecluster site-a --cascade=orphan").await?;
+    site.apply(request).await?;
+    let members = site.has_members(&[SUCCESSOR]).await?;
+    let layout = site.admin.site.admin_get(&members[0], "GetClusterLayout").await?;
+    assert_eq!(layout["version"], 3, "the partitions have moved only once");
+    site.wipe(node, FIRST)?;
+    site.read_back().await?;
+
+    println!("after a prune, the old disk dies and the next replacement is cancelled in vain");
+    site.prune(json!({}), None).await?;
+    site.add_volumes("tired-2", FIRST, claims::CLASS).await?;
+    let identity = site.admin.site.identity(&bed, SUCCESSOR).await?;
+    site.apply(json!({REQUEST: format!("{SUCCESSOR}/{identity} to-node=tired-2")})).await?;
+    let third = site.successor().await?;
+    site.removal_of(SUCCESSOR, &["Verifying"]).await?;
+    bed.agent(node)?.power_off().await;
+    site.reports("it is down").await?;
+    site.apply(json!({})).await?;
+    site.removal_of(&third, &["Waiting"]).await?;
+    site.admin.kubectl("annotate garagecluster site-a garage.rajsingh.info/replace-disk-").await?;
+    eventually("the loss is acknowledged", async || {
+        site.admin.run(&format!("remove {SUCCESSOR} --lost --yes"), 0).await
+    })
+    .await?;
+    site.admin.kubectl(&format!("delete node {node}")).await?;
+    site.has_members(&[&third]).await?;
     site.read_back().await
 }

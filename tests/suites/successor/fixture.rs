@@ -57,10 +57,16 @@ pub async fn prepare(bed: &Bed, site: &Site) -> Result<()> {
 impl Fixture {
     /// A site with 60 objects, under load.
     pub async fn new(bed: &Arc<Bed>, site: Site) -> Result<Self> {
-        prepare(bed, &site).await?;
-        let mut own = Self::empty(bed, site).await?;
-        own.stored.write(60, SIZE).await?;
+        let mut own = Self::idle(bed, site).await?;
         own.start_clients(Duration::from_millis(100));
+        Ok(own)
+    }
+
+    /// The same without clients.
+    pub async fn idle(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+        prepare(bed, &site).await?;
+        let own = Self::empty(bed, site).await?;
+        own.stored.write(60, SIZE).await?;
         Ok(own)
     }
 
@@ -245,7 +251,10 @@ impl Fixture {
 
     /// Deletes the GarageCluster and applies its manifest again. Clients pause meanwhile.
     pub async fn prune(&mut self, annotations: Value, also: Option<&str>) -> Result<()> {
-        self.finish().await?;
+        let has_clients = self.reader.is_some();
+        if has_clients {
+            self.finish().await?;
+        }
         self.admin.kubectl("delete garagecluster site-a --cascade=foreground --timeout=10m").await?;
         if let Some(object) = also {
             self.admin.kubectl(&format!("delete {object}")).await?;
@@ -253,7 +262,9 @@ impl Fixture {
         self.apply(annotations).await?;
         self.until_served().await?;
         eventually("every object is read", async || self.read_back().await).await?;
-        self.start_clients(Duration::from_millis(100));
+        if has_clients {
+            self.start_clients(Duration::from_millis(100));
+        }
         Ok(())
     }
 }

@@ -34,6 +34,7 @@ pub fn suite() -> Suite {
                 faults::with_three_copies_a_member_that_dies_after_its_metadata_has_moved_is_given_up
             ),
             test!(Soak, faults::the_manual_turns_back_from_a_successor_that_dies_with_the_role),
+            test!(Soak, faults::objects_that_are_deleted_during_a_handover_lose_no_data),
             test!(Soak, single_steps::the_manual_replaces_the_only_member_of_a_pool),
             test!(Soak, single_steps::the_manual_replaces_a_hand_written_member),
         ],

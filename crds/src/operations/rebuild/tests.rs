@@ -162,7 +162,7 @@ fn a_rebuild_permits_no_other_change_of_the_volumes_and_no_other_factor() {
 }
 
 #[rstest]
-#[case::factor(json!({"spec": {"replication": {"factor": 2}}, "status": {"runningConfig": {"replicationFactor": 2}}}), "factor 2 the site cannot spare")]
+#[case::factor(json!({"spec": {"replication": {"factor": 2}}, "status": {"runningConfig": {"replicationFactor": 2, "consistencyModes": ["degraded"]}}}), "factor 2 the site cannot spare")]
 #[case::mode(json!({"status": {"runningConfig": {"consistencyModes": ["dangerous"]}}}), "consistencyMode dangerous")]
 #[case::federated(json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}}), "federated")]
 #[case::suspended(json!({"spec": {"maintenance": {"suspended": true}}}), "spec.maintenance.suspended")]

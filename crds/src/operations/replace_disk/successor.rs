@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Record, Step};
 use crate::ids::MemberName;
 use crate::names::annotation::node::CYCLE;
+use crate::names::label::AUTO_NODE_SLOT;
 use crate::operations::remedies::Remedies;
 use crate::operations::removal;
 use crate::reports::conditions::CycleReason;
@@ -37,6 +38,21 @@ pub enum Origin {
 /// Whether a GarageNode is named as a successor is.
 pub fn is_successor_name(name: &str) -> bool {
     name.ends_with(SUFFIX)
+}
+
+/// Whether the operator would give this name to a member in this place.
+pub fn is_named_for(slot: &str, name: &str) -> bool {
+    name == slot || is_successor_name(name)
+}
+
+/// Whether another of these GarageNodes is in the same place. The status lacks that for a moment after the GarageCluster was created again.
+pub fn has_partner<'n>(nodes: impl Iterator<Item = &'n GarageNode> + Clone, member: &MemberName) -> bool {
+    let place = |node: &'n GarageNode| {
+        node.labels().get(AUTO_NODE_SLOT).filter(|slot| is_named_for(slot, &node.name_any()))
+    };
+    let own =
+        nodes.clone().find(|node| node.metadata.name.as_deref() == member.garage_node()).and_then(place);
+    own.is_some() && nodes.filter(|node| place(node) == own).count() > 1
 }
 
 /// A2: the name of a member's successor. It is garage-operator's, unless that is too long or was used before.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::operations::replace_disk::successor::is_successor_name;
+use holdfast_crds::operations::replace_disk::successor::is_named_for;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::resources::v1beta2::{GarageCluster, StorageTier};
 use holdfast_crds::storage::claims::{
@@ -87,7 +87,7 @@ pub(crate) fn plan(
         actions.extend(generated().filter(|_| may_change).map(|record| hand_over(site, record)));
         return;
     }
-    let orphans = orphans(site, &on_claims);
+    let orphans = orphans(site, view, &on_claims);
     actions.extend(
         orphans.iter().filter(|_| may_change).filter_map(|it| owners::adopt_garage_node(&site.id, it)),
     );
@@ -187,13 +187,15 @@ pub(crate) fn plan(
 }
 
 /// N124: the generated GarageNodes that lost their owner, if their slot is free. A copy of one counts as hand-written.
-fn orphans<'r>(site: &Site, on_claims: &[&'r Record]) -> Vec<&'r Record> {
+pub(super) fn orphans<'r>(site: &Site, view: &KubernetesView, on_claims: &[&'r Record]) -> Vec<&'r Record> {
     let has_slot = |record: &Record| record.value["metadata"]["labels"][label::AUTO_NODE_SLOT].is_string();
     let is_first = |record: &&Record| {
         let mut rivals =
             on_claims.iter().filter(|other| other.name != record.name && slot(other) == slot(record));
-        let is_generated = record.name == slot(record) || is_successor_name(&record.name);
-        rivals.all(|other| is_generated && !is_ours(&site.id, &other.value))
+        let has_shared = places::is_marked(view, &record.name);
+        rivals.all(|other| {
+            is_named_for(slot(record), &record.name) && (!is_ours(&site.id, &other.value) || has_shared)
+        })
     };
     let ownerless =
         on_claims.iter().copied().filter(|it| has_slot(it) && owners::is_orphan(&site.id, &it.value));

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::label;
 use holdfast_crds::operations::replace_disk::Step;
+use holdfast_crds::operations::replace_disk::successor::is_named_for;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::storage::claims::{GroupMember, Volumes, is_manual};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 
-use super::group::{LIMIT, existing_claims, recorded, slot, slot_of};
+use super::group::{LIMIT, existing_claims, orphans, recorded, slot, slot_of};
 use super::workloads::patch;
 use crate::act::{Action, Kind};
 use crate::observe::KubernetesView;
@@ -32,6 +33,11 @@ fn claims(view: &KubernetesView) -> impl Iterator<Item = (&PersistentVolumeClaim
     let live = view.claims.values().filter(|it| it.metadata.deletion_timestamp.is_none());
     live.filter(|it| !is_of_gateway(&it.metadata))
         .filter_map(|it| Some((&**it, it.labels().get(label::NODE)?)))
+}
+
+/// Whether the claims of a member say that its place has had a successor.
+pub(super) fn is_marked(view: &KubernetesView, name: &str) -> bool {
+    claims(view).any(|(claim, member)| member == name && claim.labels().contains_key(label::AUTO_NODE_SLOT))
 }
 
 /// The entries of the status. For a place that has neither one nor a GarageNode, the labels of the claims stand in (A9).
@@ -74,10 +80,9 @@ pub(crate) fn members(
     for member in known(view) {
         places.entry(member.slot.clone()).or_default().push(member);
     }
-    let mut generated: Vec<&Record> = records
-        .values()
-        .filter(|it| it.pair.garage_node().is_some() && is_ours(&site.id, &it.value))
-        .collect();
+    let on_claims: Vec<&Record> = records.values().filter(|it| it.pair.garage_node().is_some()).collect();
+    let owned = on_claims.iter().copied().filter(|it| is_ours(&site.id, &it.value));
+    let mut generated: Vec<&Record> = owned.chain(orphans(site, view, &on_claims)).collect();
     generated.sort_by_key(|record| record.value["metadata"]["creationTimestamp"].as_str());
     let exists = |name: &str| view.garage_nodes.as_ref().is_some_and(|nodes| nodes.contains_key(name));
     for record in generated {
@@ -89,7 +94,11 @@ pub(crate) fn members(
             *known = own;
         } else {
             place.retain(|it| exists(&it.garage_node));
-            place.push(own);
+            // A copy of a GarageNode is no successor.
+            let is_named = |it: &GroupMember| is_named_for(&it.slot, &it.garage_node);
+            if place.is_empty() || matches!(&place[..], [other] if is_named(other) && is_named(&own)) {
+                place.push(own);
+            }
         }
     }
     if let Some(successor) = successor(&view.cluster)

@@ -6,6 +6,7 @@ mod eviction;
 mod existing;
 mod group;
 mod guards;
+mod places;
 mod protection;
 mod rebuild;
 mod released;

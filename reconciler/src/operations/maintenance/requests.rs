@@ -106,8 +106,9 @@ fn spend_tokens(cluster: &GarageCluster, spent: &mut SpentRequests) {
     let completed = cluster.rpc_secret_change().and_then(|it| it.completed_token().map(str::to_owned));
     remember(&mut spent.rpc_secret_changes, cluster.rpc_secret_token().map(str::to_owned), completed);
     let request = cluster.disk_request().and_then(Result::ok);
-    let ended = Record::ended_request(cluster);
-    remember(&mut spent.disk_replacements, request.as_ref().map(DiskRequest::key), ended);
+    let key = request.as_ref().map(DiskRequest::key);
+    remember(&mut spent.disk_replacements, None, key.clone().filter(|_| cluster.has_outdated_refusal()));
+    remember(&mut spent.disk_replacements, key, Record::ended_request(cluster));
 }
 
 /// The request that a record answered.

@@ -88,24 +88,16 @@ fn is_redundant(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<(),
 }
 
 pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<RemovalStep, Waits> {
-    match removal.node_id.filter(|_| facts.member.stop.is_empty()) {
-        _ if facts.heir.is_none() => {}
-        // A7: the successor has got its role after all.
-        None if removal.node_id.is_none() && roles_are_owned(facts, core, None).is_err() => {
-            return Ok(RemovalStep::keep(
-                &enter(removal, Phase::Waiting, facts.now),
-                Reason::WaitingForLayout,
-                "it has a role",
-            ));
+    let gateway = removal.node_id.filter(|_| facts.heir.is_some());
+    match is_redundant(facts, core, removal) {
+        // A6: its request can no longer be withdrawn, so it must not wait in a phase that bars the repair of another member.
+        Err(_) if gateway.is_some() && facts.member.stop.is_empty() => {}
+        Err((reason, why)) if facts.heir.is_some() => {
+            let back = if gateway.is_some() { Phase::Verifying } else { Phase::Waiting };
+            return Ok(RemovalStep::keep(&enter(removal, back, facts.now), reason, &why));
         }
-        Some(id) if facts.member.stopped.is_ok() || is_lost(facts, core, removal, id) == Ok(true) => {
-            if let Some(step) = heir::drop_gateway(facts, core, removal, id)? {
-                return Ok(step);
-            }
-        }
-        _ => {}
+        result => result?,
     }
-    is_redundant(facts, core, removal)?;
     if !facts.member.stop.is_empty() {
         return Ok(RemovalStep::keep(removal, Reason::Stopping, "it is being stopped")
             .with(facts.member.stop.clone()));
@@ -113,6 +105,10 @@ pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<
     // No kubelet confirms the end of a Pod on a dead machine.
     if removal.node_id.is_none_or(|id| is_lost(facts, core, removal, id) != Ok(true)) {
         facts.member.stopped.clone().map_err(|why| (Reason::Stopping, why))?;
+    }
+    // An obstacle is reported, and waited for, in the next phase.
+    if let Some(Ok(Some(step))) = gateway.map(|id| heir::drop_gateway(facts, core, removal, id)) {
+        return Ok(step);
     }
     Ok(RemovalStep::keep(
         &enter(removal, Phase::Cleaning, facts.now),
@@ -122,6 +118,11 @@ pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<
 }
 
 pub(super) fn clean(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<RemovalStep, Waits> {
+    if let Some(id) = removal.node_id.filter(|_| facts.heir.is_some())
+        && let Some(step) = heir::drop_gateway(facts, core, removal, id)?
+    {
+        return Ok(step);
+    }
     is_redundant(facts, core, removal)?;
     let cleanup = facts.member.cleanup.clone().map_err(|why| (Reason::Cleaning, why))?;
     if !cleanup.is_empty() {

@@ -77,7 +77,10 @@ pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId
             id.short()
         ));
     }
-    let unowned = evaluate::storage_nodes(core).find(|id| Some(*id) != own && !facts.others.contains(id));
+    // A member that hands over to its successor is a gateway, but may still have data.
+    let with_data =
+        core.layout.roles.iter().filter(|(_, role)| role.is_storage() || heir::is_handing_over(role));
+    let unowned = with_data.map(|(id, _)| *id).find(|id| Some(*id) != own && !facts.others.contains(id));
     unowned.map_or(Ok(()), |id| {
         Err(format!(
             "no other member records storage node {}, so it may run on this disk; see NodeLocalPoolsReady",

@@ -167,7 +167,7 @@ fn outcome(site: &Site, record: Option<&Record>) -> Option<Condition<Reason>> {
     let again = "To request another replacement, use another token";
     let Some(record) = record.filter(|record| record.answers(&request)) else {
         let what = format!(
-            "this request was used before, or was in the manifest that created this GarageCluster, so no disk of {} is replaced",
+            "this request was used before, was refused by an earlier release, or was in the manifest that created this GarageCluster, so no disk of {} is replaced",
             request.member
         );
         return Some(Condition::no(Reason::Spent, format!("{what}. {again}")));

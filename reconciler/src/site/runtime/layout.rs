@@ -8,6 +8,7 @@ use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::names::tag;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
+use holdfast_crds::operations::replace_disk::successor;
 use holdfast_crds::reports::conditions::PoolsReason;
 
 use crate::act::{Action, same_change};
@@ -90,8 +91,12 @@ pub(crate) fn plan(
             continue;
         }
         // A5: only the removal moves the partitions between two members of one place.
-        let is_shared = input.observation.kubernetes.cluster.partner_of(&member.name).is_some();
-        if is_shared && !core.layout.roles.get(&id).is_some_and(Role::is_storage) {
+        let (view, role) = (&input.observation.kubernetes, core.layout.roles.get(&id));
+        let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
+        if !role.is_some_and(Role::is_storage)
+            && (view.cluster.partner_of(&member.name).is_some()
+                || successor::has_partner(nodes, &member.name))
+        {
             continue;
         }
         // Persisted in a reconcile of its own before the first layout write, so that a role never lacks its record.

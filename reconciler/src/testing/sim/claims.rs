@@ -122,7 +122,8 @@ impl World {
         self.put(Kind::Pod, pod);
     }
 
-    /// A volume has the name of its Node. A member whose name ends in `-N` finds its volumes on the Node of that index.
+    /// A volume has the name of its Node. A member whose name ends in `-N` finds its volumes on the Node of that index, and a
+    /// successor on the fourth.
     fn schedule(&mut self, name: &str) {
         let pod = self.get(Kind::Pod, name).unwrap();
         let volumes = pod["spec"]["volumes"].as_array().unwrap().iter();
@@ -131,6 +132,7 @@ impl World {
             names.map(|it| self.get(Kind::PersistentVolumeClaim, it).cloned()).collect();
         let Some(claims) = claims.filter(|_| pod["spec"]["nodeName"].is_null()) else { return };
         let ordinal = name.rsplit('-').nth(1).and_then(|ordinal| ordinal.parse::<usize>().ok());
+        let ordinal = ordinal.or(name.ends_with("-cycle-0").then_some(3));
         let bound = claims.iter().find_map(|claim| claim["spec"]["volumeName"].as_str());
         let node = bound.or_else(|| self.disks.keys().nth(ordinal?).map(String::as_str)).map(str::to_owned);
         let Some(node) = node.filter(|_| claims.iter().all(|it| it["spec"]["storageClassName"] == CLASS))

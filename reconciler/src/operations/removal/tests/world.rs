@@ -15,6 +15,7 @@ pub fn id(byte: u8) -> NodeId {
 
 pub const REST: [u8; 3] = [0x11, 0x22, 0x33];
 pub const LEAVING: u8 = 0x0f;
+pub const HEIR: u8 = 0x44;
 /// Seconds that a proof takes.
 const PROOF: i64 = 800;
 
@@ -106,6 +107,7 @@ pub struct World {
     pub provable: bool,
     pub runs: bool,
     pub recorded: bool,
+    pub heir: Option<heir::Heir>,
 }
 
 impl World {
@@ -128,7 +130,17 @@ impl World {
             provable: true,
             runs: true,
             recorded: true,
+            heir: None,
         }
+    }
+
+    /// A fifth node runs without a role, and is to take over.
+    pub fn with_heir() -> Self {
+        let role = Role { zone: "z".to_owned(), capacity: Some(1 << 30), tags: Vec::new() };
+        let mut world = Self { heir: Some(heir::Heir { id: Some(id(HEIR)), role: Ok(role) }), ..Self::new() };
+        world.garage.start_empty(id(HEIR));
+        world.garage.exchange(id(HEIR), id(LEAVING));
+        world
     }
 
     /// The member is dead, and its loss is acknowledged.
@@ -147,7 +159,7 @@ impl World {
     }
 
     pub fn view(&self) -> GarageView {
-        let order: Vec<NodeId> = REST.into_iter().chain([LEAVING]).map(id).collect();
+        let order: Vec<NodeId> = REST.into_iter().chain([LEAVING, HEIR]).map(id).collect();
         let mut view = self.garage.view(&order, None);
         if self.garage.up.contains(&id(LEAVING)) {
             let tables = REPAIRED_TABLES
@@ -181,7 +193,8 @@ impl World {
         Facts {
             requested: self.requested,
             acknowledged: self.acknowledged,
-            others: REST.map(id).into(),
+            others: REST.map(id).into_iter().chain(self.heir.as_ref().and_then(|it| it.id)).collect(),
+            heir: self.heir.clone(),
             proof: Proof {
                 verified: ended.map(|at| (LayoutVersion(self.garage.newest().version), at)),
                 is_stuck: false,
@@ -201,6 +214,10 @@ impl World {
     pub fn turn(&mut self) {
         self.now += 20;
         self.garage.tick();
+        // Garage does not list a staged role that the node has already, which a late call leaves.
+        self.garage.everywhere(|known| {
+            known.staged.retain(|it| it.role.is_none() || known.roles.get(&it.id) != it.role.as_ref());
+        });
         self.garage.crashed = false;
         self.hand_over();
         if self.phase().is_none_or(|phase| matches!(phase, Phase::Removed | Phase::Withdrawn)) {
@@ -227,7 +244,7 @@ impl World {
     fn hand_over(&mut self) {
         let known = &self.garage.nodes[&id(LEAVING)];
         if !self.garage.up.contains(&id(LEAVING))
-            || known.roles.contains_key(&id(LEAVING))
+            || known.roles.get(&id(LEAVING)).is_some_and(Role::is_storage)
             || known.trackers.is_some()
         {
             return;

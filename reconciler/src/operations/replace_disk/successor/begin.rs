@@ -107,7 +107,8 @@ pub(in crate::operations::replace_disk) fn recovered(
         (None, Some(id), None) => (second, id, first, Step::Cancel),
         (None, None, _) => {
             return Some(Err(format!(
-                "{first} and {second} share a place, and neither is up with a storage role yet"
+                "{first} and {second} share a place, and neither is up with a storage role yet. If that lasts, see 'A member dies \
+                 meanwhile' in the manual"
             )));
         }
     };

@@ -5,8 +5,6 @@
 
 pub(super) mod begin;
 pub(super) mod claims;
-#[cfg(test)]
-mod tests;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::removal::RemovalPhase;
@@ -18,6 +16,7 @@ use holdfast_crds::text::units::count;
 use super::helper_pod::{State as Check, state};
 use super::next::{Facts, Next, RESCHEDULE_SECONDS, age, remove};
 use super::{Action, case, check, requests};
+use crate::site::resources::clients::is_sent_to;
 use crate::site_requests::verdict::{self, Verdict, condition};
 
 /// The most objects that a condition names.
@@ -30,7 +29,13 @@ pub(super) fn next(facts: &Facts, successor: &MemberName) -> Next {
     let is_stopped = site.cluster.excluded_members().contains(&record.member);
     let advance = |step| Next::Write(requests::store(Some(&facts.at(step))));
     if record.step == Step::NewDisks {
-        return new_claims(facts, successor).unwrap_or_else(|| advance(Step::Add));
+        // Beside a member without a role, the Service selects only Pods with the label (N155).
+        let keeps_clients = site.machines.pods.iter().any(is_sent_to);
+        return match new_claims(facts, successor) {
+            Some(next) => next,
+            None if keeps_clients => advance(Step::Add),
+            None => Next::Wait("no member has been admitted to the client Service yet".to_owned()),
+        };
     }
     if let Some(next) = facts.tidy() {
         return next;

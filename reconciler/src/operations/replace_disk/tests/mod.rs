@@ -5,6 +5,7 @@ mod beginning;
 mod content;
 mod requests;
 mod steps;
+mod successor;
 mod turn;
 mod world;
 
