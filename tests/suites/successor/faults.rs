@@ -8,7 +8,6 @@ use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::content;
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
-use nix::sys::signal::Signal;
 use serde_json::json;
 
 use super::fixture::{Fixture, REPLACED, site};
@@ -99,15 +98,15 @@ pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed:
     let role = own.admin_get(&old, "GetClusterLayout").await?["roles"][0].clone();
     site.apply(json!({REQUEST: format!("{MEMBER}/{} to-node=back-2", role["id"].as_str().unwrap())})).await?;
     site.reports("step 3 of 4").await?;
-    // Its peer hears of it for a few more seconds, so it gets the role and never acknowledges it.
-    bed.agent("back-2")?.signal("back", &format!("{SUCCESSOR}-0"), Signal::SIGSTOP)?;
-    eventually("the successor has the role", async || {
-        if own.role_ids(&old).await?.len() == 2 { Ok(()) } else { Err("not yet".into()) }
-    })
-    .await?;
     let id = own.identity(&bed, SUCCESSOR).await?;
     bed.agent("back-2")?.power_off().await;
     site.reports("is down").await?;
+    // The layout settles within seconds, so the successor dies first, and then gets the version that the operator would have applied.
+    let gateway = json!({"id": role["id"], "zone": role["zone"], "capacity": null, "tags": ["handing-over"]});
+    let heir = json!({"id": id, "zone": role["zone"], "capacity": role["capacity"], "tags": []});
+    let version = own.admin_get(&old, "GetClusterLayout").await?["version"].as_u64().unwrap() + 1;
+    own.admin_post(&old, "UpdateClusterLayout", json!({"roles": [gateway, heir]})).await?;
+    own.admin_post(&old, "ApplyClusterLayout", json!({"version": version})).await?;
 
     site.apply(json!({})).await?;
     let version = own.admin_get(&old, "GetClusterLayout").await?["version"].as_u64().unwrap() + 1;
@@ -139,7 +138,10 @@ pub async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Be
     site.apply(request).await?;
     let members = site.has_members(&[SUCCESSOR]).await?;
     let layout = site.admin.site.admin_get(&members[0], "GetClusterLayout").await?;
-    assert_eq!(layout["version"], 3, "the partitions have moved only once");
+    assert_eq!(
+        layout["version"], 4,
+        "one version each for the handover, the new UID in the tags, and the gateway"
+    );
     site.wipe(node, FIRST)?;
     site.read_back().await?;
 

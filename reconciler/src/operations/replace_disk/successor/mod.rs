@@ -7,9 +7,9 @@ pub(super) mod begin;
 pub(super) mod claims;
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::operations::removal::RemovalPhase;
+use holdfast_crds::operations::removal::{RemovalPhase, acknowledged};
 use holdfast_crds::operations::replace_disk::Step;
-use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::conditions::{ConditionType, RemovalReason};
 use holdfast_crds::text::list;
 use holdfast_crds::text::units::count;
 
@@ -149,13 +149,23 @@ fn undelivered(facts: &Facts) -> Option<Next> {
     let nodes = site.cluster.status.iter().filter_map(|it| it.redundancy.as_ref()).flat_map(|it| &it.nodes);
     let blocks = nodes.filter_map(|node| node.block_errors).max().filter(|blocks| *blocks > 0)?;
     let (leaving, arguments) = (site.cluster.leaving_member()?, site.arguments());
+    // The blocks of a member that is down, or that is still handing over, may yet arrive.
+    let reason = condition(&site.cluster, ConditionType::MemberRemoved).map(|it| it.reason.as_str());
+    let has_ended = match site.cluster.removal()?.phase {
+        RemovalPhase::Moving => reason == Some(RemovalReason::Stalled.as_str()),
+        phase => phase == RemovalPhase::Verifying,
+    };
+    let node = site.record_of(&leaving)?;
+    if !has_ended || !case::is_connected(node) && acknowledged(node).is_none() {
+        return None;
+    }
     let objects = match &site.damaged[..] {
         [] => String::new(),
         named => format!(", needed by {}", list::separated(named, NAMED_OBJECTS, ", ")),
     };
     Some(Next::Attention(format!(
         "{leaving} keeps running, because no member has delivered {}{objects}. `kubectl holdfast missing-blocks{arguments}` lists all \
-         with their hashes. Upload those objects again, or give them up with `kubectl holdfast garage{arguments} -- block purge --yes \
+         with their hashes. If they stay missing, upload those objects again, or give them up with `kubectl holdfast garage{arguments} -- block purge --yes \
          HASH`; see 'A block cannot be delivered' in the manual",
         count(blocks, "block")
     )))

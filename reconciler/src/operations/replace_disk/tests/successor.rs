@@ -224,11 +224,23 @@ fn an_upgrade_does_not_begin_a_request_that_the_earlier_release_refused() {
 
 #[test]
 fn a_missing_block_names_its_objects_and_the_confirmation() {
-    let mut world = at_step(shared(), Step::Move);
-    world.status["redundancy"] = json!({"nodes": [{"nodeId": id(4), "observed": true, "blockErrors": 2}]});
-    let next = decide(&world, |facts| facts.site.damaged = vec!["a photo".to_owned()]);
-    let Next::Attention(message) = next else { panic!("{next:?}") };
-    for words in ["site-a-storage-1 keeps running", "2 blocks, needed by a photo", "block purge --yes"] {
-        assert!(message.contains(words), "{message}");
+    let advice = |mut world: World, phase: &str, reason: &str| {
+        world.status["redundancy"] =
+            json!({"nodes": [{"nodeId": id(4), "observed": true, "blockErrors": 2}]});
+        let removal = json!({"member": MEMBER, "garageNode": MEMBER, "phase": phase, "since": at(1)});
+        world.status["memberRemoval"] = json!({"acceptsRequests": true, "current": removal});
+        let world = at_step(world.with_condition("MemberRemoved", "False", reason), Step::Move);
+        format!("{:?}", decide(&world, |facts| facts.site.damaged = vec!["a photo".to_owned()]))
+    };
+    for message in [advice(shared(), "Verifying", "Verifying"), advice(shared(), "Moving", "Stalled")] {
+        for words in ["site-a-storage-1 keeps running", "2 blocks, needed by a photo", "block purge --yes"] {
+            assert!(message.contains(words), "{message}");
+        }
+    }
+    // These blocks may still arrive.
+    for message in
+        [advice(shared(), "Moving", "MovingData"), advice(shared().with_down(1), "Moving", "Stalled")]
+    {
+        assert!(!message.contains("purge"), "{message}");
     }
 }
