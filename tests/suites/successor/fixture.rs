@@ -22,13 +22,16 @@ pub const REPLACED: &str = "DiskReplaced";
 pub const SIZE: usize = 3500;
 const PACE: Pace = Pace { object_size: SIZE, pause: Duration::from_millis(400), writers: 1 };
 
+/// Returns the number of its reads, and their failures.
+type Reader = JoinHandle<(u64, Vec<String>)>;
+
 pub struct Fixture {
     pub admin: Admin,
     /// The objects from before the replacement.
     pub stored: Load,
     /// One opens a connection for each request, and the other keeps its connection.
     writers: [Load; 2],
-    reader: Option<(CancellationToken, JoinHandle<(u64, Vec<String>)>)>,
+    reader: Option<(CancellationToken, Reader)>,
     address: SocketAddr,
     _route: Balancer,
     _log: JoinSet<()>,

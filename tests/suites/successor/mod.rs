@@ -165,6 +165,11 @@ async fn again_and_again(bed: &Arc<Bed>, name: &str, factor: usize) -> TestResul
     site.apply(json!({"rebuild": "to-ssd"})).await?;
     site.removal_of("site-a-storage-0-cycle-cycle", &["Moving"]).await?;
     assert_eq!(site.admin.site.members(bed).await?.len(), factor + 1, "both run until the data is back");
+    // The first handover left checks that are due in ten minutes, which a repair does not advance (G24). The production quiet period
+    // outlasts them, and the shortened one does not. Without them, the proof's repair queues those blocks at once.
+    let returned = site.admin.site.claim_member(bed, SUCCESSOR).await?;
+    let clear = json!({"repairType": "clearResyncQueue"});
+    site.admin.site.admin_post(&returned, "LaunchRepairOperation?node=self", clear).await?;
     site.has_members(&with(SUCCESSOR)).await?;
     assert_eq!(site.admin.site.identity(bed, SUCCESSOR).await?, identity);
     site.wipe(&node, "cancelled")?;
@@ -192,6 +197,7 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     const WRITERS: u64 = 16;
     let (mut site, node) = (site("many", 1, 1), "many-1");
     site.spec["network"]["rpcTimeout"] = "60s".into();
+    site.spec["workers"] = json!({"resyncWorkerCount": 8, "resyncTranquility": 0});
     fixture::prepare(&bed, &site).await?;
     bed.disks.copy_to(node, &claims::path(FIRST, "metadata"), 4 << 30)?;
     let mut site = Fixture::empty(&bed, site).await?;

@@ -25,7 +25,7 @@ fn replacing(step: Step) -> World {
     let record = Record::new(&view.cluster, &request, Time::new(now()))
         .with(|it| (it.successor, it.step) = (holdfast_crds::ids::MemberName::on_claims(SUCCESSOR), step));
     world.edit(Kind::GarageCluster, NAME, |it| {
-        it["metadata"]["annotations"][REPLACE_DISK] = record.text().into()
+        it["metadata"]["annotations"][REPLACE_DISK] = record.text().into();
     });
     world.settle();
     world

@@ -83,7 +83,9 @@ fn a_member_that_dies_before_its_metadata_has_moved_is_not_given_up(#[case] phas
     world.garage.up.remove(&id(LEAVING));
     world.garage.everywhere(|known| {
         let own = known.trackers.as_mut().and_then(|trackers| trackers.get_mut(&id(LEAVING)));
-        own.into_iter().for_each(|tracker| tracker.sync = LayoutVersion(7));
+        if let Some(tracker) = own {
+            tracker.sync = LayoutVersion(7);
+        }
     });
     world.acknowledged = Some(id(LEAVING));
     world.turns(20);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use holdfast_crds::operations::replace_disk::{Record, Selection, Step};
 use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::storage::claims::Volumes;
 use holdfast_crds::storage::placement::occupied_nodes;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
@@ -196,7 +197,7 @@ pub(in crate::operations::replace_disk) async fn read(
     if record.step == Step::Cancel && site.cluster.partner_of(name).is_none() {
         let mut claims: Vec<PersistentVolumeClaim> = Vec::new();
         let volumes = site.cluster.group_volumes();
-        for volume in volumes.iter().flat_map(|volumes| volumes.all()) {
+        for volume in volumes.iter().flat_map(Volumes::all) {
             claims.extend(Box::pin(api.get(&volume.claim_name(&name.to_string()))).await?);
         }
         return Ok(Disks { rearrange: Ok(delete_unbound(claims.iter())), ..Disks::default() });
