@@ -348,7 +348,7 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
         }
     };
     let instead = if cluster.remedies().permit(Remedy::ReplaceDisk) {
-        ". kubectl holdfast replace-disk replaces a disk that works without a hold"
+        ". `kubectl holdfast replace-disk` needs no hold for a disk that works"
     } else {
         ""
     };
