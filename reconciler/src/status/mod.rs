@@ -318,6 +318,17 @@ mod tests {
         parts
     }
 
+    #[test]
+    fn a_saved_group_member_replaces_the_entry_that_stood_in_for_it() {
+        let entry = |name: &str| json!({"slot": "a", "garageNode": name});
+        let saved = json!({"slot": "a", "garageNode": "a", "existingClaims": {"data": "kept"}});
+        let mut parts = parts();
+        let fields = &mut parts.pool.as_mut().unwrap().fields;
+        fields.insert("groupMembers".into(), json!([entry("a"), entry("a-cycle")]));
+        parts.recover(&serde_json::from_value(json!({"groupMembers": [saved]})).unwrap(), &json!({}));
+        assert_eq!(parts.pool.unwrap().fields["groupMembers"], json!([entry("a-cycle"), saved]));
+    }
+
     fn written(status: &Value, parts: &Parts, now: &str) -> Value {
         let mut status = status.clone();
         if let Some(write) = plan(&status, parts, Some(4), at(now)) {

@@ -36,6 +36,21 @@ fn a_hold_that_came_with_the_cluster_keeps_nobody_off_until_its_value_changes() 
     assert_eq!(held(&kube.kubernetes()).unwrap().to_string(), "fast/kn-2");
 }
 
+#[test]
+fn a_replacement_that_a_release_without_successors_refused_is_recorded_as_spent() {
+    for (message, expected) in [("refused by V9 (a hold needs a write quorum)", 1), ("refused by V2", 0)] {
+        let mut kube = made_from_git();
+        kube.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["metadata"]["annotations"] =
+                json!({"garage.rajsingh.info/replace-disk-request": format!("{MEMBER}/{}", old())});
+            let refused = json!({"type": "DiskReplaced", "status": "False", "reason": "Refused", "message": message,
+                "lastTransitionTime": "2026-11-30T01:00:00Z"});
+            cluster["status"] = json!({"replicas": 0, "selector": "", "spentRequests": {}, "conditions": [refused]});
+        });
+        assert_eq!(spent(&kube.kubernetes()).disk_replacements.len(), expected, "{message}");
+    }
+}
+
 /// The GarageCluster was deleted during a hold, and recreated from Git.
 #[test]
 fn a_hold_of_a_disk_with_data_continues_when_the_cluster_is_recreated() {
