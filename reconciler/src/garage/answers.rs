@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::operations::replace_disk::successor::HANDING_OVER;
 
 use super::secret::Secret;
 
@@ -105,6 +106,11 @@ impl Role {
     /// Whether this is a storage role: a positive capacity.
     pub fn is_storage(&self) -> bool {
         self.capacity.is_some_and(|c| c > 0)
+    }
+
+    /// Whether this is the role of a member whose successor has its partitions (A5).
+    pub(crate) fn is_handing_over(&self) -> bool {
+        !self.is_storage() && self.tags.iter().any(|tag| tag == HANDING_OVER)
     }
 }
 

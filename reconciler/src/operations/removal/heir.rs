@@ -64,11 +64,6 @@ pub(super) fn stores(core: &Core, id: NodeId) -> bool {
     core.layout.roles.get(&id).is_some_and(Role::is_storage)
 }
 
-/// Whether this is the role of a member whose heir has its partitions.
-pub(super) fn is_handing_over(role: &Role) -> bool {
-    !role.is_storage() && role.tags.iter().any(|tag| tag == HANDING_OVER)
-}
-
 /// Removes the gateway role of a member that no longer runs. `None` once that version has settled.
 pub(super) fn drop_gateway(
     facts: &Facts<'_>,

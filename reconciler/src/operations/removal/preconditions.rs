@@ -78,8 +78,7 @@ pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId
         ));
     }
     // A member that hands over to its successor is a gateway, but may still have data.
-    let with_data =
-        core.layout.roles.iter().filter(|(_, role)| role.is_storage() || heir::is_handing_over(role));
+    let with_data = core.layout.roles.iter().filter(|(_, role)| role.is_storage() || role.is_handing_over());
     let unowned = with_data.map(|(id, _)| *id).find(|id| Some(*id) != own && !facts.others.contains(id));
     unowned.map_or(Ok(()), |id| {
         Err(format!(

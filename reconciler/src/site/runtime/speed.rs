@@ -18,7 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::act::Action;
 #[allow(deprecated)]
 pub use crate::compat::items::is_refilling;
-use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, evaluate};
+use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, Role, evaluate};
 use crate::site::desired::model::Site;
 use crate::site::members::member::Roster;
 use crate::site::{Input, SitePlan};
@@ -122,7 +122,9 @@ impl<'a> Checks<'a> {
                 && !matches!(garage.block_errors.get(&id), Some(Ok(errors)) if none_will_come(errors));
             Some(Left { blocks: queue.saturating_add(deferred).saturating_sub(failed), idle, retries })
         };
-        let left = evaluate::storage_nodes(core).filter_map(|id| Some((id, left(id)?))).collect();
+        let with_data =
+            core.layout.roles.iter().filter(|(_, role)| role.is_storage() || role.is_handing_over());
+        let left = with_data.filter_map(|(id, _)| Some((*id, left(*id)?))).collect();
         Some(Self { core, left })
     }
 
@@ -130,7 +132,16 @@ impl<'a> Checks<'a> {
     /// checks as its peers. `None` if unknown.
     fn backlog(&self, id: NodeId) -> Option<Backlog> {
         let own = self.left.get(&id)?;
-        let capacity = |id: NodeId| self.core.layout.roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
+        let roles = &self.core.layout.roles;
+        if roles.get(&id)?.is_handing_over() || evaluate::storage_nodes(self.core).eq([id]) {
+            // It has no peer with the same checks, so only a handover shows that its checks are not those of clients.
+            return Some(match roles.values().any(Role::is_handing_over) {
+                true if own.blocks > FEW => Backlog::Behind,
+                true => Backlog::Between,
+                false => Backlog::Whole,
+            });
+        }
+        let capacity = |id: NodeId| roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
         let mine = capacity(id)?;
         let others = self.left.iter().filter(|(other, _)| **other != id);
         // A larger disk has proportionally more checks.

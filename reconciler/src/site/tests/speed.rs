@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::operations::replace_disk::successor::HANDING_OVER;
 use holdfast_crds::resources::node::Refill;
 use holdfast_crds::resources::spec::RefillSpeed;
 use jiff::{SignedDuration, Timestamp};
@@ -119,6 +120,35 @@ fn what_is_not_observed_changes_no_speed() {
     world.queues.insert(id(MEMBER), 0);
     assert!(!world.plan().actions.iter().any(is_set), "nobody to compare with");
     assert!(refill(&world).is_some());
+}
+
+/// The identities that are sped up, after reconciles that change nothing but the speed.
+fn sped_up(world: &mut World) -> Vec<NodeId> {
+    let is_record = |action: &Action| matches!(action, Action::MergeStatus { status, .. } if status.get("refill").is_some());
+    for _ in 0..3 {
+        let actions = world.plan().actions;
+        actions.iter().filter(|it| is_set(it) || is_record(it)).for_each(|action| world.perform(action));
+    }
+    world.variables.iter().filter(|(_, value)| *value == "8").map(|((id, _), _)| *id).collect()
+}
+
+#[test]
+fn a_handover_speeds_up_the_old_member_and_a_successor_that_has_no_peer() {
+    let (old, successor) = (id(0x11), id(MEMBER));
+    let mut world = site(9000);
+    world.layout.roles.remove(&id(0x22));
+    world.layout.roles.get_mut(&old).unwrap().capacity = None;
+    assert_eq!(sped_up(&mut world), [], "clients fill the queue of a single node too");
+
+    world.layout.roles.get_mut(&old).unwrap().tags.push(HANDING_OVER.to_owned());
+    assert_eq!(sped_up(&mut world), [successor]);
+    world.queues.extend([(old, 9000), (successor, 0)]);
+    assert_eq!(sped_up(&mut world), [old, successor], "the proof will queue every block again");
+
+    // A cancellation exchanges the roles, and ends with the old member alone.
+    let storage = world.layout.roles[&successor].clone();
+    world.layout.roles = BTreeMap::from([(old, storage)]);
+    assert!(!sped_up(&mut world).contains(&old));
 }
 
 proptest! {
