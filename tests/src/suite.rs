@@ -35,8 +35,10 @@ pub type StandaloneBody = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = TestRe
 
 /// The timeout of a test, so that one that hangs does not block the suite.
 const LIMIT: Duration = Duration::from_secs(1200);
-/// The timeout with production waits, and for benchmarks that fill whole disks.
+/// The timeout with production waits.
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
+/// The timeout for benchmarks that fill whole disks.
+const LARGE_LIMIT: Duration = Duration::from_secs(7200);
 
 /// The first command that runs a test. The soak also runs the tests of the two tiers before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -281,8 +283,13 @@ fn run_one(
     times: &Arc<Times>,
     test: Test,
 ) -> Result<(), Failed> {
-    let limit =
-        if options.real_times || options.optimized_garage || options.long_tests { LONG_LIMIT } else { LIMIT };
+    let limit = if options.optimized_garage {
+        LARGE_LIMIT
+    } else if options.real_times || options.long_tests {
+        LONG_LIMIT
+    } else {
+        LIMIT
+    };
     runtime.block_on(async {
         let bed = bed
             .get_or_init(|| async move {

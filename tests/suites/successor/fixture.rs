@@ -155,6 +155,15 @@ impl Fixture {
         self.read_back().await
     }
 
+    /// Runs `steps` beside the client that opens a connection for each request. None of its requests may fail.
+    pub async fn with_new_connections(&mut self, steps: impl AsyncFnOnce(&Self) -> Result<()>) -> Result<()> {
+        self.writers[0].run(PACE);
+        steps(self).await?;
+        let report = self.writers[0].stop().await;
+        assert!(report.read > 0 && report.failures.is_empty(), "{report:?}");
+        Ok(())
+    }
+
     pub async fn read_back(&self) -> Result<()> {
         for load in self.writers.iter().chain([&self.stored]) {
             load.verify().await?;

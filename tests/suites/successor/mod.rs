@@ -42,7 +42,7 @@ pub fn suite() -> Suite {
 }
 
 pub fn large() -> Suite {
-    let options = bed::Options { long_tests: true, ..bed::Options::default() };
+    let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
     Suite::sequence(options, vec![test!(Soak, the_only_member_hands_over_many_objects)])
 }
 
@@ -197,13 +197,13 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     const WRITERS: u64 = 16;
     let (mut site, node) = (site("many", 1, 1), "many-1");
     site.spec["network"]["rpcTimeout"] = "60s".into();
-    site.spec["workers"] = json!({"resyncWorkerCount": 8, "resyncTranquility": 0});
     fixture::prepare(&bed, &site).await?;
     bed.disks.copy_to(node, &claims::path(FIRST, "metadata"), 4 << 30)?;
     let mut site = Fixture::empty(&bed, site).await?;
     site.add_volumes(node, "ssd", "ssd").await?;
     bed.disks.copy_to(node, &claims::path("ssd", "metadata"), 4 << 30)?;
     futures::future::try_join_all((0..WRITERS).map(|_| site.stored.write(200_000 / WRITERS, SIZE))).await?;
+    println!("{} objects are stored", site.stored.objects());
     site.start_clients(Duration::from_millis(5));
 
     let begun = Instant::now();
