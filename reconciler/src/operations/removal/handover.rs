@@ -9,7 +9,7 @@ use holdfast_crds::reports::conditions::RemovalReason as Reason;
 use holdfast_crds::text::units::count;
 
 use super::preconditions::nodes_up;
-use super::{Facts, RemovalStep, Waits, enter, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, is_lost};
 use crate::observe::{Core, evaluate};
 use crate::operations::proof::Workers;
 use crate::site::runtime::layout::unsettled;
@@ -88,8 +88,7 @@ pub(super) fn wait(
             (rows, "table row")
         }
     };
-    let is_recent = |at| (0..facts.timings.progress_step).contains(&facts.now.seconds_since(at));
-    let is_news = removal.remaining != Some(remaining) && !removal.last_progress_at.is_some_and(is_recent);
+    let is_news = removal.remaining != Some(remaining) && !has_recent_progress(facts, removal);
     if is_news || next.emptied_at != removal.emptied_at {
         (next.remaining, next.last_progress_at) = (Some(remaining), Some(facts.now));
     }

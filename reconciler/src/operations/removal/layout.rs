@@ -3,9 +3,10 @@
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::reports::conditions::RemovalReason as Reason;
+use holdfast_crds::text::units::count;
 
 use super::preconditions::{self, is_anything_staged};
-use super::{Facts, RemovalStep, Waits, enter, heir, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, heir, is_lost};
 use crate::act::Action;
 use crate::observe::{Core, evaluate};
 use crate::operations::proof;
@@ -123,7 +124,21 @@ pub(super) fn settle(
         return skip(facts, core, removal, id, &why);
     }
     preconditions::nodes_up(facts, core, id)?;
-    Ok(settling(removal, &why))
+    let next = with_copied_rows(facts, removal, id).unwrap_or_else(|| removal.clone());
+    let rows = next.remaining.filter(|rows| *rows > 0).map(|rows| count(rows, "table row"));
+    let lack = rows.map(|rows| format!("; its successor lacks about {rows}")).unwrap_or_default();
+    Ok(settling(&next, &format!("{why}{lack}")))
+}
+
+/// D12: the record after a successor has come closer to the member's number of rows, which counts as progress.
+fn with_copied_rows(facts: &Facts<'_>, removal: &Removal, id: NodeId) -> Option<Removal> {
+    let rows = |id: NodeId| {
+        facts.garage.databases.get(&id).map(|it| it.sizes.objects.saturating_add(it.sizes.block_refs))
+    };
+    let lack = i64::try_from(rows(id)?.saturating_sub(rows(facts.heir.as_ref()?.id?)?)).ok()?;
+    let is_news =
+        removal.remaining.is_none_or(|before| lack < before) && !has_recent_progress(facts, removal);
+    is_news.then(|| Removal { remaining: Some(lack), last_progress_at: Some(facts.now), ..removal.clone() })
 }
 
 fn settling(removal: &Removal, why: &str) -> RemovalStep {

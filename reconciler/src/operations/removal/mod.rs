@@ -151,6 +151,13 @@ fn enter(removal: &Removal, phase: Phase, now: Time) -> Removal {
     Removal { phase, since: now, remaining: None, last_progress_at: None, ..removal.clone() }
 }
 
+/// Whether progress was recorded so recently that more of it is not worth a write.
+fn has_recent_progress(facts: &Facts<'_>, removal: &Removal) -> bool {
+    removal
+        .last_progress_at
+        .is_some_and(|at| (0..facts.timings.progress_step).contains(&facts.now.seconds_since(at)))
+}
+
 /// One reconciliation of a removal that has not ended.
 fn step(facts: &Facts<'_>, removal: &Removal) -> RemovalStep {
     if !facts.requested

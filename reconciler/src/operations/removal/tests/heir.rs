@@ -98,6 +98,27 @@ fn a_member_that_dies_before_its_metadata_has_moved_is_not_given_up(#[case] phas
 }
 
 #[test]
+fn a_long_copy_of_the_tables_is_stalled_only_when_the_successor_comes_no_closer() {
+    let mut world = World::with_heir();
+    world.run_to(Phase::Settling);
+    let mut an_hour_later = |own: u64, copied: u64| {
+        (world.now, world.rows) = (world.now + 3600, own);
+        let step = world.decide(|view| {
+            let mut database = view.databases[&id(LEAVING)].clone();
+            database.sizes.block_refs = copied;
+            view.databases.insert(id(HEIR), database);
+        });
+        world.stored = step.removal;
+        step.condition.unwrap()
+    };
+    assert_eq!(an_hour_later(9000, 1000).reason, Reason::Settling);
+    let copying = an_hour_later(9000, 4000);
+    assert!(copying.reason == Reason::Settling && copying.message.contains("5000 table rows"), "{copying:?}");
+    // Clients write to both.
+    assert_eq!(an_hour_later(9500, 4500).reason, Reason::Stalled);
+}
+
+#[test]
 fn a_member_that_dies_later_is_given_up_only_with_an_acknowledgement_and_a_proof() {
     let mut world = World::with_heir();
     world.run_to(Phase::Moving);
