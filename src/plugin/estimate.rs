@@ -123,6 +123,7 @@ pub fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
                 if proof.may_end_sooner { ", or less if clients have stopped writing" } else { "" }
             ))
         }
+        Goal::ReplaceDisk | Goal::Rebuild => crate::operations::replace_disk::estimate::line(site, now),
         Goal::Restart => {
             site.cluster.renewed_member()?;
             let timings = Timings::default();

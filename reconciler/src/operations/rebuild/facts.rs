@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_RESUMED};
 use holdfast_crds::operations::operation::{Kind, Stored};
 use holdfast_crds::operations::rebuild::{self, MemberRebuild, check};
@@ -38,8 +39,7 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
         return Some(Decision::default());
     }
     let nodes = view.garage_nodes.as_ref().filter(|_| view.unread.is_none())?.values().map(AsRef::as_ref);
-    // A successor counts once it has its place to itself.
-    let successor = cluster.shared_place().map(|(_, successor)| successor);
+    let successor = uncounted(cluster.shared_place(), nodes.clone().filter_map(GarageNode::member));
     let nodes: Vec<&GarageNode> =
         nodes.filter(|node| node.member().is_some_and(|it| Some(it) != successor)).collect();
     let members: Vec<Member> = nodes.iter().filter_map(|node| member(view, node)).collect();
@@ -72,6 +72,15 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
         members,
     };
     Some(step(&facts, previous))
+}
+
+/// A successor counts once the GarageNode of its member is gone.
+pub(super) fn uncounted(
+    shared_place: Option<(MemberName, MemberName)>,
+    mut present: impl Iterator<Item = MemberName>,
+) -> Option<MemberName> {
+    let (member, successor) = shared_place?;
+    present.any(|it| it == member).then_some(successor)
 }
 
 fn member(view: &KubernetesView, node: &GarageNode) -> Option<Member> {

@@ -185,6 +185,16 @@ fn the_space_is_checked_with_what_garage_reports_now() {
 }
 
 #[test]
+fn a_shared_place_counts_as_one_member_until_the_end() {
+    let [member, successor] =
+        ["a", "a-cycle"].map(|it| holdfast_crds::ids::MemberName::on_claims(it).unwrap());
+    let uncounted =
+        |present: &[_]| facts::uncounted(Some((member.clone(), successor.clone())), present.iter().cloned());
+    assert_eq!(uncounted(&[member.clone(), successor.clone()]), Some(successor.clone()));
+    assert_eq!(uncounted(std::slice::from_ref(&successor)), None);
+}
+
+#[test]
 fn a_pause_lets_the_turn_end_and_never_counts_as_a_stall() {
     let mut site = Site::new();
     site.begin_turn(0);

@@ -112,7 +112,15 @@ pub fn verdict(site: &Site) -> Verdict {
         Some(it) if is(it, Reason::Completed) => Verdict::Reached(words(it)),
         Some(it) if is(it, Reason::Spent) => Verdict::Nothing(words(it)),
         Some(it) if is(it, Reason::Paused) && cluster.rebuild().is_paused => Verdict::Expected(words(it)),
-        Some(it) => not_yet(site, Some(it)),
+        Some(it) => {
+            let has_turn = cluster.member_rebuild().is_some_and(|record| record.current.is_some());
+            match (not_yet(site, Some(it)), condition(cluster, ConditionType::DiskReplaced)) {
+                (Verdict::Waiting(what), Some(turn)) if has_turn => {
+                    Verdict::Waiting(format!("{what}; {}", turn.message))
+                }
+                (verdict, _) => verdict,
+            }
+        }
         None if cluster.rebuild_token().is_some()
             || condition(cluster, ConditionType::MembersRebuilt).is_some() =>
         {

@@ -141,6 +141,17 @@ fn waiting_for_a_new_request_does_not_end_with_the_result_of_the_last_one() {
 }
 
 #[test]
+fn waiting_shows_the_step_of_the_current_turn_only() {
+    for (current, is_shown) in [(json!("fast/kn-2"), true), (Value::Null, false)] {
+        let record = json!({"requestToken": "one", "remaining": ["fast/kn-2"], "current": current});
+        let mut site = site(&json!({REBUILD: "one"}), Some(("Rebuilding", record)));
+        let turn = json!({"type": "DiskReplaced", "status": "False", "reason": "Replacing", "message": "step 3 of 4", "lastTransitionTime": TIME});
+        site.cluster.status.as_mut().unwrap().conditions.push(from_value(turn).unwrap());
+        assert_eq!(verdict(&site).message().ends_with("; step 3 of 4"), is_shown, "{:?}", verdict(&site));
+    }
+}
+
+#[test]
 fn no_member_is_stopped_unless_each_new_claim_can_get_a_volume() {
     let wanted = |class: &str| {
         let claim = |size: &str| json!({"size": size, "storageClassName": class});

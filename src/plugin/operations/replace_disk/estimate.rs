@@ -52,6 +52,13 @@ pub fn text(site: &Site, record: &Record, now: Time) -> String {
     format!("{}{rest}", about(seconds_left(site, record, now)))
 }
 
+/// The line that `wait` shows during a replacement. A cancellation and a pause have no estimate.
+pub fn line(site: &Site, now: Time) -> Option<String> {
+    let is_running = |it: &Record| !it.is_over(&site.cluster) && it.step != Step::Cancel && !it.is_paused();
+    let record = site.cluster.disk_replacement().filter(is_running)?;
+    Some(format!("Time left for {}: {}\n", record.member, text(site, &record, now)))
+}
+
 /// What the member hands over, or else what another member stores. The member's own disk may be gone, or already new. A volume that is a directory on a larger disk shows
 /// the usage of that disk, so the capacity of the role limits it.
 fn used(site: &Site, record: &Record) -> Option<u64> {

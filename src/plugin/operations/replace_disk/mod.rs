@@ -3,7 +3,7 @@
 //! [`intent`] works out the request; it is pure. [`run`] shows the plan and asks, and [`follow`] watches. The plan and its checks are
 //! the operator's own, from `holdfast_reconciler::operations::replace_disk`.
 
-mod estimate;
+pub mod estimate;
 mod follow;
 pub mod intent;
 mod question;

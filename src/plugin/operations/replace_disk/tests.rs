@@ -205,6 +205,17 @@ fn the_estimate_follows_the_last_proof_and_the_quiet_period() {
 }
 
 #[test]
+fn wait_has_an_estimate_while_a_replacement_goes_forward() {
+    for (step, has_estimate) in [(Step::Verify, true), (Step::Cancel, false), (Step::Done, false)] {
+        let site = World::new(CLAIMS).replacing("", step).site();
+        for goal in [crate::cli::Goal::ReplaceDisk, crate::cli::Goal::Rebuild] {
+            let line = crate::estimate::line(&site, goal, at(0)).unwrap_or_default();
+            assert_eq!(line == "Time left for n2: about 30m\n", has_estimate, "{step:?}: {line}");
+        }
+    }
+}
+
+#[test]
 fn the_estimate_follows_the_evidence_and_the_current_number_of_blocks() {
     use holdfast_crds::resources::spec::CatchUp::{Evidence, Timers};
     let minutes = |catch_up, queue: i64, blocks: i64| {
