@@ -47,18 +47,20 @@ impl Supply {
 
     /// Refuses a mistyped class. Volumes that are created manually can have a class for which no StorageClass exists.
     pub fn knows_classes(&self, wanted: &Volumes) -> Result<(), String> {
-        let is_known =
-            |name: &str| self.class(name).is_some() || self.volumes.iter().any(|it| class_of(it) == name);
-        let Some((unknown, _)) = claims(wanted, true).find(|(name, _)| !is_known(name)) else {
+        claims(wanted, true).try_for_each(|(name, _)| self.knows_class(name))
+    }
+
+    fn knows_class(&self, name: &str) -> Result<(), String> {
+        if self.class(name).is_some() || self.volumes.iter().any(|it| class_of(it) == name) {
             return Ok(());
-        };
+        }
         let known: Vec<String> = self.classes.iter().take(10).map(StorageClass::name_any).collect();
         let known = if known.is_empty() {
             "create it first".to_owned()
         } else {
             format!("use one of {}", known.join(", "))
         };
-        Err(format!("there is no StorageClass {}; {known}", Quoted(unknown)))
+        Err(format!("there is no StorageClass {}; {known}", Quoted(name)))
     }
 
     /// Checks that each claim of a class without a provisioner has a free volume that is large enough, on any Node.
@@ -82,6 +84,9 @@ impl Supply {
         for claim in claims {
             let named = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone());
             let class = named.or_else(|| default.map(StorageClass::name_any)).unwrap_or_default();
+            if !class.is_empty() {
+                self.knows_class(&class)?;
+            }
             let state = match self.class(&class) {
                 Some(it) if it.provisioner != NO_PROVISIONER => continue,
                 Some(_) => "has no provisioner",
@@ -161,5 +166,15 @@ mod tests {
             };
             assert_eq!(supply.serves(&claims, Some(&node)).is_ok(), is_served, "{spec}");
         }
+    }
+
+    #[test]
+    fn a_mistyped_class_is_answered_with_those_that_exist() {
+        let claims: Vec<PersistentVolumeClaim> =
+            from_value(json!([{"spec": {"storageClassName": "sdd"}}])).unwrap();
+        let class = json!({"metadata": {"name": "ssd"}, "provisioner": NO_PROVISIONER});
+        let supply = Supply { classes: vec![from_value(class).unwrap()], volumes: Vec::new() };
+        let refusal = supply.serves(&claims, None).unwrap_err();
+        assert!(refusal.contains("sdd") && refusal.ends_with("use one of ssd"), "{refusal}");
     }
 }
