@@ -9,6 +9,7 @@ use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
 use crate::operations::federation::TurnRequest;
+use crate::operations::replace_disk::followed::Followed;
 use crate::refill::Refill;
 use crate::report::report;
 use crate::verdict::{Verdict, evaluate};
@@ -94,6 +95,9 @@ fn poll(
             // An operator comes back after a reboot and updates the status, so a stale one is waited out.
             let verdict = match site.notices.iter().find(|notice| notice.is_stale()) {
                 Some(stale) => Verdict::Waiting(stale.message.clone()),
+                None if watch.options.goal == Goal::ReplaceDisk => {
+                    watch.replacement.outcome(&site.cluster, evaluate(&site, Goal::ReplaceDisk))
+                }
                 None => watch.turn.check(&site.cluster, evaluate(&site, watch.options.goal)),
             };
             let redundancy = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
@@ -146,6 +150,7 @@ struct Watch {
     estimate: Option<String>,
     refill: Refill,
     turn: TurnRequest,
+    replacement: Followed,
 }
 
 impl Watch {
@@ -159,6 +164,7 @@ impl Watch {
             estimate: None,
             refill: Refill::default(),
             turn: TurnRequest::default(),
+            replacement: Followed::default(),
         }
     }
 

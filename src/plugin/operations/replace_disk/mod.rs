@@ -5,6 +5,7 @@
 
 pub mod estimate;
 mod follow;
+pub mod followed;
 pub mod intent;
 mod question;
 mod run;

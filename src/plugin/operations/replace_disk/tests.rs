@@ -205,6 +205,25 @@ fn the_estimate_follows_the_last_proof_and_the_quiet_period() {
 }
 
 #[test]
+fn wait_reports_the_end_of_a_replacement_whose_request_is_gone() {
+    let end = |step, has_left: bool| {
+        let with_successor = |it: Option<Record>| {
+            it.unwrap().with(|it| it.successor = holdfast_crds::ids::MemberName::on_claims("n2-cycle"))
+        };
+        let open = World::new(CLAIMS).replacing("", step).with_record(with_successor).site();
+        let mut followed = super::followed::Followed::default();
+        followed.outcome(&open.cluster, verdict(&open));
+        let mut world = World::new(CLAIMS);
+        let removed = has_left.then(|| json!({"member": CLAIMS, "excluded": true, "stoppedAt": at(9)}));
+        world.status["memberRemoval"] = json!({"acceptsRequests": true, "removed": Vec::from_iter(removed)});
+        followed.outcome(&world.site().cluster, verdict(&world.site()))
+    };
+    assert_eq!(end(Step::Retire, true), Verdict::Reached("n2-cycle has taken the place of n2".to_owned()));
+    assert_eq!(end(Step::Cancel, false), Verdict::Nothing("the replacement of n2 was cancelled".to_owned()));
+    assert!(matches!(end(Step::Move, false), Verdict::Nothing(_)), "its record was removed");
+}
+
+#[test]
 fn wait_has_an_estimate_while_a_replacement_goes_forward() {
     for (step, has_estimate) in [(Step::Verify, true), (Step::Cancel, false), (Step::Done, false)] {
         let site = World::new(CLAIMS).replacing("", step).site();
