@@ -136,7 +136,8 @@ impl<'a> Checks<'a> {
         if roles.get(&id)?.is_handing_over() || evaluate::storage_nodes(self.core).eq([id]) {
             // It has no peer with the same checks, so only a handover shows that its checks are not those of clients.
             return Some(match roles.values().any(Role::is_handing_over) {
-                true if own.blocks > FEW => Backlog::Behind,
+                // Until checks are due, clients feel the copy of the tables, for which the speed would be lowered.
+                true if own.blocks > FEW && !own.idle => Backlog::Behind,
                 true => Backlog::Between,
                 false => Backlog::Whole,
             });

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use super::world::{World, id, now};
 use crate::act::{Action, Kind};
-use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence};
+use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence, WorkerState};
+use crate::site::runtime::speed::needs_variables;
 use crate::site::{Input, SitePlan};
 use crate::site_plan::step;
 
@@ -123,32 +124,44 @@ fn what_is_not_observed_changes_no_speed() {
 }
 
 /// The identities that are sped up, after reconciles that change nothing but the speed.
-fn sped_up(world: &mut World) -> Vec<NodeId> {
+fn sped_up(site: &mut Watched, state: WorkerState) -> Vec<NodeId> {
     let is_record = |action: &Action| matches!(action, Action::MergeStatus { status, .. } if status.get("refill").is_some());
     for _ in 0..3 {
-        let actions = world.plan().actions;
-        actions.iter().filter(|it| is_set(it) || is_record(it)).for_each(|action| world.perform(action));
+        let mut observation = site.world.observe();
+        observation.garage.workers.values_mut().for_each(|list| list.as_mut().unwrap()[0].state = state);
+        for id in needs_variables(&observation.kubernetes, &observation.garage) {
+            let defaults = [("resync-worker-count", "1"), ("resync-tranquility", "2")];
+            let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
+            observation.garage.worker_variables.entry(id).or_insert_with(|| defaults.into());
+        }
+        let actions = site.plan(&observation).actions;
+        actions.iter().filter(|it| is_set(it) || is_record(it)).for_each(|action| site.world.perform(action));
     }
-    world.variables.iter().filter(|(_, value)| *value == "8").map(|((id, _), _)| *id).collect()
+    site.world.variables.iter().filter(|(_, value)| *value == "8").map(|((id, _), _)| *id).collect()
 }
 
 #[test]
 fn a_handover_speeds_up_the_old_member_and_a_successor_that_has_no_peer() {
     let (old, successor) = (id(0x11), id(MEMBER));
-    let mut world = site(9000);
-    world.layout.roles.remove(&id(0x22));
-    world.layout.roles.get_mut(&old).unwrap().capacity = None;
-    assert_eq!(sped_up(&mut world), [], "clients fill the queue of a single node too");
+    let mut site = Watched { world: site(9000), before: BTreeMap::new(), at: now() };
+    site.world.layout.roles.remove(&id(0x22));
+    site.world.layout.roles.get_mut(&old).unwrap().capacity = None;
+    assert_eq!(sped_up(&mut site, WorkerState::Busy), [], "clients fill the queue of a single node too");
 
-    world.layout.roles.get_mut(&old).unwrap().tags.push(HANDING_OVER.to_owned());
-    assert_eq!(sped_up(&mut world), [successor]);
-    world.queues.extend([(old, 9000), (successor, 0)]);
-    assert_eq!(sped_up(&mut world), [old, successor], "the proof will queue every block again");
+    site.world.layout.roles.get_mut(&old).unwrap().tags.push(HANDING_OVER.to_owned());
+    assert_eq!(sped_up(&mut site, WorkerState::Idle), [], "no check is due yet");
+    assert_eq!(sped_up(&mut site, WorkerState::Busy), [successor]);
+    site.world.queues.extend([(old, 9000), (successor, 0)]);
+    assert_eq!(
+        sped_up(&mut site, WorkerState::Busy),
+        [old, successor],
+        "the proof will queue every block again"
+    );
 
     // A cancellation exchanges the roles, and ends with the old member alone.
-    let storage = world.layout.roles[&successor].clone();
-    world.layout.roles = BTreeMap::from([(old, storage)]);
-    assert!(!sped_up(&mut world).contains(&old));
+    let storage = site.world.layout.roles[&successor].clone();
+    site.world.layout.roles = BTreeMap::from([(old, storage)]);
+    assert!(!sped_up(&mut site, WorkerState::Busy).contains(&old));
 }
 
 proptest! {
