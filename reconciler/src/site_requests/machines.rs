@@ -7,6 +7,7 @@ use crate::site::members::identity::incarnation;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
+use holdfast_crds::operations::removal::{Removal, RemovalPhase};
 use holdfast_crds::reports::conditions::{ConditionType, NodeReadyReason, PoolsReason};
 use holdfast_crds::reports::disruption::run_hash;
 use holdfast_crds::reports::status::NodeLocalService;
@@ -128,9 +129,15 @@ impl Machines {
             return Some(format!("the held member {held} has Pod {}", pod.name_any()));
         }
         let runs = status.disruption.as_ref().map(|disruption| &disruption.runs);
-        for (member_name, member) in
-            stored(site).filter(|(member_name, _)| Some(member_name) != serviced.as_ref())
-        {
+        // A6: the operator stops a member after the proof, while it still has its gateway role.
+        let stopped = site
+            .cluster
+            .removal()
+            .filter(|it| matches!(it.phase, RemovalPhase::Stopping | RemovalPhase::Cleaning))
+            .and_then(Removal::member_name);
+        let is_expected =
+            |name: &MemberName| ![&serviced, &stopped].iter().any(|it| it.as_ref() == Some(name));
+        for (member_name, member) in stored(site).filter(|(member_name, _)| is_expected(member_name)) {
             if let Some((node, fault)) =
                 self.node(&member_name, member).and_then(|node| Some((node, self.fault(node)?)))
             {
@@ -253,6 +260,23 @@ mod tests {
             let mut edited = site(&status(kind, "True"));
             edited.cluster.metadata.generation = Some(2);
             assert_eq!(machines(|_, _| ()).change(&edited).as_deref(), Some("the spec has changed"));
+        }
+    }
+
+    #[test]
+    fn only_the_member_that_its_removal_stops_may_be_gone() {
+        for (member, phase, is_outdated) in [
+            ("fast/kn-1", "Stopping", false),
+            ("fast/kn-1", "Cleaning", false),
+            ("fast/kn-1", "Verifying", true),
+            ("fast/kn-2", "Stopping", true),
+        ] {
+            let mut status = status("FullyReplicated", "True");
+            let removal =
+                json!({"member": member, "garageNode": "n", "phase": phase, "since": "2026-01-02T03:00:00Z"});
+            status["memberRemoval"] = json!({"acceptsRequests": true, "current": removal});
+            let change = machines(|it, _| *it = Value::Null).change(&site(&status));
+            assert_eq!(change.is_some(), is_outdated, "{member} {phase}");
         }
     }
 

@@ -136,6 +136,8 @@ fn with_obstacle(nodes: &Condition, obstacle: Option<&Obstacle>) -> Condition {
 fn with_remarks(answer: Condition, grounds: &Grounds<'_>, commitments: &Commitments<'_>) -> Condition {
     let remark = match answer.reason {
         _ if answer.is_true() => commitments.turn_note,
+        // That advice would interrupt the operation.
+        _ if commitments.open.iter().any(Activity::blocks_evictions) => "",
         Reason::NoSpareNode if grounds.has_budget => BLOCKED_DRAINS,
         _ => "",
     };

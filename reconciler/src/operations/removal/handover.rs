@@ -93,10 +93,10 @@ pub(super) fn wait(
         (next.remaining, next.last_progress_at) = (Some(remaining), Some(facts.now));
     }
     let mut why = format!("it has yet to hand over {}", count(next.remaining.unwrap_or(remaining), noun));
-    if let Some(at) = next.emptied_at {
+    let proof_at = next.emptied_at.map(|at| at.plus_seconds(facts.timings.quiet_min));
+    if let Some(at) = proof_at.filter(|at| remaining > 0 && *at > facts.now) {
         why = format!(
-            "{why}, and Garage keeps blocks until about {}",
-            at.plus_seconds(facts.timings.quiet_min)
+            "{why}; Garage delays them by ten minutes, so the proof begins at about {at} at the earliest"
         );
     }
     let disconnect = facts.member.disconnect.clone().filter(|_| nodes_up(facts, core, id).is_ok());

@@ -63,3 +63,22 @@ fn a_clock_that_cannot_be_trusted_stops_restarts() {
     let grounds = Grounds { nodes, clock: Some("it jumped"), ..Grounds::default() };
     assert_eq!(verdicts(&grounds, &Commitments::default()).restart.is_whole, Err("it jumped".to_owned()));
 }
+
+#[test]
+fn nobody_is_advised_to_get_around_the_budget_while_data_moves() {
+    use holdfast_crds::operations::operation::Stored;
+    use serde_json::json;
+
+    let nodes = Some(Condition::no(Reason::NoSpareNode, String::new()));
+    let grounds = Grounds { nodes, has_budget: true, ..Grounds::default() };
+    for (phase, is_advised) in [("Waiting", true), ("Moving", false)] {
+        let removal =
+            json!({"member": "a", "garageNode": "a", "phase": phase, "since": "2026-01-02T03:00:00Z"});
+        let status = json!({"memberRemoval": {"acceptsRequests": true, "current": removal}});
+        let cluster = crate::testing::fixtures::objects::cluster(&json!({}), &status);
+        let open = Stored::new(&cluster, []).activities();
+        let answer =
+            verdicts(&grounds, &Commitments { open: &open, ..Commitments::default() }).machine.unwrap();
+        assert_eq!(answer.message.contains("disable the budget"), is_advised, "{answer:?}");
+    }
+}
