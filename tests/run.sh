@@ -68,21 +68,26 @@ one_suite_after_the_other() {
   return "$ended"
 }
 
-# The examples in the documentation, the unit tests of the test environment, and the tests that are marked with `#[ignore = "ci: ..."]`.
-slow_tests() {
-  local names ran ended
+# Sets `marked` to the tests that have `#[ignore = "ci: ..."]`.
+find_marked() {
+  mapfile -t marked < <(grep -rhE --include='*.rs' --exclude-dir=target '^\s*(#\[ignore = "ci: |(pub )?(async )?fn )' . |
+    awk '$1 == "#[ignore" { wanted = 1; next } wanted { sub(/^[^(]*fn /, ""); sub(/[(<].*/, ""); print; wanted = 0 }')
+}
+without_empty_runs() { grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'; }
+# The examples in the documentation, the unit tests of the test environment, and the marked checks.
+slow_checks() {
   "${tests[@]}" --quiet --workspace --doc || return
   "${tests[@]}" --quiet --package holdfast-tests --lib || return
-  mapfile -t names < <(grep -rhE --include='*.rs' --exclude-dir=target '^\s*(#\[ignore = "ci: |(pub )?(async )?fn )' . |
-    awk '$1 == "#[ignore" { wanted = 1; next } wanted { sub(/^[^(]*fn /, ""); sub(/[(<].*/, ""); print; wanted = 0 }')
-  [ "${#names[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
-  # The models and the checks each use about one core. The pipe carries nothing: it runs both at once, and Ctrl-C still reaches both.
-  "${tests[@]}" --workspace --lib --bins -- --ignored "${names[@]}" >"$logs/models" 2>&1 |
-    "${tests[@]}" --workspace --test '*' -- --ignored "${names[@]}" >"$logs/checks" 2>&1
-  ended=$?
-  cat "$logs/models" "$logs/checks" | tee "$logs/slow" | grep -vE '^\s*$|^running 0|Running |ok\. 0 passed'
-  [ "$ended" = 0 ] || return "$ended"
-  for ran in "${names[@]}"; do grep -qE "^test (.*::)?$ran(::.*)? \.\.\. ok" "$logs/slow" || { echo "$ran did not run."; return 1; }; done
+  "${tests[@]}" --workspace --test '*' -- --ignored "${marked[@]}" 2>&1 | without_empty_runs
+}
+# They have no deadlines, so they take the CPU time that the other tests leave while they wait.
+models() { nice -n 19 "${tests[@]}" --workspace --lib --bins -- --ignored "${marked[@]}" 2>&1 | without_empty_runs; }
+all_marked_ran() {
+  local name
+  [ "${#marked[@]}" -gt 0 ] || { echo "No test is marked for this tier."; return 1; }
+  for name in "${marked[@]}"; do
+    grep -qE "^test (.*::)?$name(::.*)? \.\.\. (ok|FAILED)" "$@" || { echo "$name did not run."; return 1; }
+  done
 }
 
 suite_in_the_background() {
@@ -181,12 +186,33 @@ lint() {
   cargo fmt --all --check && "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources &&
     make --no-print-directory shellcheck clippy
 }
-case $only in '') steps=5 ;; lint) steps=2 ;; unit | cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
+case $only in '') steps=6 ;; lint) steps=2 ;; unit) steps=4 ;; cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
 tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
 export HOLDFAST_CHEAP_ARGON2=1
 prepare 'Get the pinned programs' programs
 if runs lint; then step 'Formatting, dependencies and lints' lint; fi
 [ "$only" = lint ] || prepare 'Build the programs and the tests' build_tests suites --lib --bins --test '*'
-if runs unit; then step 'Slow tests, and checks that need further tools' slow_tests; fi
-if runs cluster; then heading 'Cluster suites'; cluster_suites; fi
+checks='Checks that need further tools' sweeps='Models and sweeps of faults'
+find_marked
+# The pipes carry nothing: they run both commands at once, and Ctrl-C still reaches both.
+case $only in
+  unit)
+    heading "$checks"
+    timed "$sweeps" models >"$logs/$sweeps.log" 2>&1 | timed "$checks" slow_checks 2>&1 | tee "$logs/$checks.log"
+    ;;
+  cluster)
+    heading 'Cluster suites'
+    cluster_suites
+    ;;
+  '')
+    step "$checks" slow_checks
+    heading 'Cluster suites'
+    timed "$sweeps" models >"$logs/$sweeps.log" 2>&1 | cluster_suites
+    ;;
+esac
+if runs unit; then
+  heading "$sweeps"
+  cat "$logs/$sweeps.log"
+  all_marked_ran "$logs/$checks.log" "$logs/$sweeps.log" || echo 'the marked tests' >>"$logs/failed"
+fi
 finish
