@@ -91,7 +91,7 @@ pub(super) fn advice(new: &ClusterView<'_>) -> String {
     let request = if token(new).is_some() {
         "give the annotation rebuild a new token for another rolling rebuild, because its token is spent"
     } else {
-        "request a rolling rebuild with `kubectl holdfast rebuild`, or with a token in the annotation garage.rajsingh.info/rebuild in the same apply"
+        "request a rolling rebuild with `kubectl holdfast rebuild` or a token in the annotation rebuild"
     };
     format!("; or {}", new.remedies().advise(Remedy::Rebuild, request))
 }

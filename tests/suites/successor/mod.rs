@@ -195,6 +195,7 @@ async fn again_and_again(bed: &Arc<Bed>, name: &str, factor: usize) -> TestResul
 
 async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     const WRITERS: u64 = 16;
+    let objects: u64 = std::env::var("OBJECTS").map_or(Ok(200_000), |it| it.parse())?;
     let (mut site, node) = (site("many", 1, 1), "many-1");
     site.spec["network"]["rpcTimeout"] = "60s".into();
     fixture::prepare(&bed, &site).await?;
@@ -202,7 +203,7 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::empty(&bed, site).await?;
     site.add_volumes(node, "ssd", "ssd").await?;
     bed.disks.copy_to(node, &claims::path("ssd", "metadata"), 4 << 30)?;
-    futures::future::try_join_all((0..WRITERS).map(|_| site.stored.write(200_000 / WRITERS, SIZE))).await?;
+    futures::future::try_join_all((0..WRITERS).map(|_| site.stored.write(objects / WRITERS, SIZE))).await?;
     println!("{} objects are stored", site.stored.objects());
     site.start_clients(Duration::from_millis(5));
 
@@ -216,8 +217,21 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
         };
         site.admin.site.wait(&bed, phase, 3 * WITHIN, is_reached).await?;
         println!("{phase} after {} s", begun.elapsed().as_secs());
+        if phase == "Verifying" {
+            for member in [MEMBER, SUCCESSOR] {
+                assert!(
+                    node_status(&site, member).await?["status"]["refill"].is_object(),
+                    "{member} was not sped up"
+                );
+            }
+        }
     }
     site.has_members(&[SUCCESSOR]).await?;
+    eventually("Garage's settings are restored", async || {
+        let refill = node_status(&site, SUCCESSOR).await?["status"]["refill"].take();
+        if refill.is_null() { Ok(()) } else { Err(refill.to_string().into()) }
+    })
+    .await?;
     site.wipe(node, FIRST)?;
     site.finish().await
 }

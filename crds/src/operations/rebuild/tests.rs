@@ -137,7 +137,7 @@ fn an_edit_that_needs_a_rebuild_is_accepted_only_with_or_after_its_request(
 ) {
     let alone = std::slice::from_ref(&edit);
     assert_refused(&Site::new().edit(alone), rule, "kubectl holdfast rebuild");
-    assert_refused(&Site::new().edit(alone), rule, "annotation garage.rajsingh.info/rebuild");
+    assert_refused(&Site::new().edit(alone), rule, "a token in the annotation rebuild");
     assert_allowed(&Site::new().edit(&[edit.clone(), request("one")]));
     assert_allowed(&Site::new().with(&request("one")).edit(alone));
 }
