@@ -155,16 +155,6 @@ impl Fixture {
         self.read_back().await
     }
 
-    /// Runs `steps` beside the client that opens a connection for each request. The manual says that it can get 403, and nothing else.
-    pub async fn with_new_connections(&mut self, steps: impl AsyncFnOnce(&Self) -> Result<()>) -> Result<()> {
-        self.writers[0].run(PACE);
-        steps(self).await?;
-        let report = self.writers[0].stop().await;
-        let is_as_documented = report.failures.iter().all(|it| it.ends_with("403 Forbidden"));
-        assert!(report.read > 0 && is_as_documented, "{report:?}");
-        Ok(())
-    }
-
     pub async fn read_back(&self) -> Result<()> {
         for load in self.writers.iter().chain([&self.stored]) {
             load.verify().await?;
