@@ -155,6 +155,21 @@ impl Fixture {
         self.read_back().await
     }
 
+    /// Runs `steps` beside the client that opens a connection for each request. None of its requests may fail.
+    pub async fn with_new_connections(&mut self, steps: impl AsyncFnOnce(&Self) -> Result<()>) -> Result<()> {
+        // N155: on a site that is only seconds old, a new member leaves the Service without an endpoint.
+        eventually("a member has the label of the Service", async || {
+            let pods = self.admin.kubectl("get pods -l garage.rajsingh.info/api-serving -o name").await?;
+            if pods.trim().is_empty() { Err("none has".into()) } else { Ok(()) }
+        })
+        .await?;
+        self.writers[0].run(PACE);
+        steps(self).await?;
+        let report = self.writers[0].stop().await;
+        assert!(report.read > 0 && report.failures.is_empty(), "{report:?}");
+        Ok(())
+    }
+
     pub async fn read_back(&self) -> Result<()> {
         for load in self.writers.iter().chain([&self.stored]) {
             load.verify().await?;

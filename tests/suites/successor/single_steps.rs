@@ -24,7 +24,14 @@ async fn follow(
     assert!(refusal.contains(&format!("'{SECTION}'")), "{refusal}");
     // The manual has clients restarted, because a removed member answers 403 on the connections that they keep.
     site.finish().await?;
-    declare(site).await?;
+    site.with_new_connections(async |site| {
+        declare(site).await?;
+        remove(site, old).await
+    })
+    .await
+}
+
+async fn remove(site: &Fixture, old: &str) -> Result<()> {
     let (bed, own) = (&site.admin.bed, &site.admin.site);
     let script = manual(PAGE, SECTION)?
         .concat()

@@ -14,6 +14,8 @@ use crate::site::runtime::layout::unsettled;
 
 /// A skip that has changed nothing is repeated after this many seconds.
 const SKIP_AGAIN: i64 = 10;
+/// How many seconds the only endpoint of the client Service keeps its role, so that a new member can get clients first (N20).
+const NEXT_ENDPOINT: i64 = 120;
 const APPLYING: &str = "its role is being removed from the layout";
 
 /// Writes the intent.
@@ -70,7 +72,10 @@ pub(super) fn apply(
         }
         return Ok(RemovalStep::keep(&enter(removal, Phase::Waiting, facts.now), reason, &why));
     }
-    if facts.member.has_clients && facts.heir.is_none() {
+    let awaits_endpoint = facts.member.is_last_endpoint
+        && evaluate::is_up(core, id)
+        && (0..NEXT_ENDPOINT).contains(&facts.now.seconds_since(removal.since));
+    if (facts.member.has_clients || awaits_endpoint) && facts.heir.is_none() {
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
     let at = evaluate::storage_nodes(core).find(|other| *other != id).or(Some(id));

@@ -131,6 +131,25 @@ fn clients_leave_the_member_before_its_role_does() {
 }
 
 #[test]
+fn the_only_endpoint_keeps_its_role_until_another_member_has_clients_but_not_forever() {
+    let changes_layout = |world: &World| {
+        let view = world.view();
+        let mut facts = world.facts(&view);
+        facts.member.is_last_endpoint = true;
+        !step(&facts, world.stored.as_ref().unwrap()).actions.is_empty()
+    };
+    let mut world = World::new();
+    world.run_to(Phase::Applying);
+    assert!(!changes_layout(&world));
+    world.now += 120;
+    assert!(changes_layout(&world));
+
+    let mut lost = World::lost();
+    lost.run_to(Phase::Applying);
+    assert!(changes_layout(&lost), "a dead member serves nobody");
+}
+
+#[test]
 fn a_dead_member_is_not_given_up_where_it_may_have_the_only_copy() {
     let world = World::lost();
     let view = world.view();
