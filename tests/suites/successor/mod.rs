@@ -4,6 +4,7 @@ mod faults;
 mod fixture;
 mod single_steps;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -195,7 +196,8 @@ async fn again_and_again(bed: &Arc<Bed>, name: &str, factor: usize) -> TestResul
 
 async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     const WRITERS: u64 = 16;
-    let objects: u64 = std::env::var("OBJECTS").map_or(Ok(200_000), |it| it.parse())?;
+    const MANY: u64 = 200_000;
+    let objects: u64 = std::env::var("OBJECTS").map_or(Ok(MANY), |it| it.parse())?;
     let (mut site, node) = (site("many", 1, 1), "many-1");
     site.spec["network"]["rpcTimeout"] = "60s".into();
     fixture::prepare(&bed, &site).await?;
@@ -210,21 +212,31 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     let begun = Instant::now();
     site.set_class("ssd");
     site.apply(json!({"rebuild": "to-ssd"})).await?;
-    for phase in ["Moving", "Verifying", "Removed"] {
-        let is_reached = |site: &Value| {
-            let removal = &site["status"]["memberRemoval"]["current"];
-            if removal["phase"] == phase { Ok(()) } else { Err(condition(site, REPLACED).to_string()) }
-        };
-        site.admin.site.wait(&bed, phase, 3 * WITHIN, is_reached).await?;
-        println!("{phase} after {} s", begun.elapsed().as_secs());
-        if phase == "Verifying" {
-            for member in [MEMBER, SUCCESSOR] {
-                assert!(
-                    node_status(&site, member).await?["status"]["refill"].is_object(),
-                    "{member} was not sped up"
-                );
-            }
+    let mut sped_up = BTreeSet::new();
+    let phases = async {
+        for phase in ["Moving", "Verifying", "Removed"] {
+            let is_reached = |site: &Value| {
+                let removal = &site["status"]["memberRemoval"]["current"];
+                if removal["phase"] == phase { Ok(()) } else { Err(condition(site, REPLACED).to_string()) }
+            };
+            site.admin.site.wait(&bed, phase, 3 * WITHIN, is_reached).await?;
+            println!("{phase} after {} s", begun.elapsed().as_secs());
         }
+        Result::Ok(())
+    };
+    let speeds = async {
+        loop {
+            for member in [MEMBER, SUCCESSOR] {
+                // Each of the two GarageNodes is missing for a while.
+                let node = node_status(&site, member).await;
+                sped_up.extend(node.is_ok_and(|it| it["status"]["refill"].is_object()).then_some(member));
+            }
+            holdfast_tests::times::sleep(Duration::from_secs(20)).await;
+        }
+    };
+    tokio::select! {
+        ended = phases => ended?,
+        () = speeds => {}
     }
     site.has_members(&[SUCCESSOR]).await?;
     eventually("Garage's settings are restored", async || {
@@ -233,5 +245,8 @@ async fn the_only_member_hands_over_many_objects(bed: Arc<Bed>) -> TestResult {
     })
     .await?;
     site.wipe(node, FIRST)?;
-    site.finish().await
+    site.finish().await?;
+    // Fewer objects have moved before Garage's delayed checks are due.
+    assert!(objects < MANY || sped_up.len() == 2, "only these were sped up: {sped_up:?}");
+    Ok(())
 }
