@@ -100,13 +100,19 @@ pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed:
     site.reports("step 3 of 4").await?;
     let id = own.identity(&bed, SUCCESSOR).await?;
     bed.agent("back-2")?.power_off().await;
-    site.reports("is down").await?;
-    // The layout settles within seconds, so the successor dies first, and then gets the version that the operator would have applied.
+    let is_stuck = |cluster: &serde_json::Value| {
+        let message = condition(cluster, REPLACED)["message"].to_string();
+        ["is down", "no second node has confirmed"].iter().any(|words| message.contains(words))
+    };
+    site.until("the handover waits for the successor", is_stuck).await?;
+    // The layout settles within seconds, so the successor dies first. It gets its role here, unless the operator was faster.
     let gateway = json!({"id": role["id"], "zone": role["zone"], "capacity": null, "tags": ["handing-over"]});
     let heir = json!({"id": id, "zone": role["zone"], "capacity": role["capacity"], "tags": []});
-    let version = own.admin_get(&old, "GetClusterLayout").await?["version"].as_u64().unwrap() + 1;
-    own.admin_post(&old, "UpdateClusterLayout", json!({"roles": [gateway, heir]})).await?;
-    own.admin_post(&old, "ApplyClusterLayout", json!({"version": version})).await?;
+    if !own.role_ids(&old).await?.contains(&id) {
+        let version = own.admin_get(&old, "GetClusterLayout").await?["version"].as_u64().unwrap() + 1;
+        own.admin_post(&old, "UpdateClusterLayout", json!({"roles": [gateway, heir]})).await?;
+        own.admin_post(&old, "ApplyClusterLayout", json!({"version": version})).await?;
+    }
 
     site.apply(json!({})).await?;
     let version = own.admin_get(&old, "GetClusterLayout").await?["version"].as_u64().unwrap() + 1;
