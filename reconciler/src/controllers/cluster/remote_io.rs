@@ -75,7 +75,10 @@ pub(super) async fn probe(shared: &Shared, view: &KubernetesView, memory: &mut M
     {
         return;
     }
-    let answers = futures::future::join_all(entries.iter().map(|entry| ask(shared, view, entry))).await;
+    let earlier =
+        |entry: &RemoteCluster| memory.probes.iter().find(|it| it.entry == *entry)?.answer.as_ref().ok();
+    let answers =
+        futures::future::join_all(entries.iter().map(|entry| ask(shared, view, entry, earlier(entry)))).await;
     (memory.probes, memory.tokens, memory.probed_at) = (Vec::new(), BTreeMap::new(), Some(Instant::now()));
     for (entry, answer) in entries.into_iter().zip(answers) {
         memory.tokens.extend(answer.iter().map(|(_, token)| (entry.zone.clone(), token.clone())));
@@ -87,12 +90,15 @@ async fn ask(
     shared: &Shared,
     view: &KubernetesView,
     entry: &RemoteCluster,
+    earlier: Option<&Remote>,
 ) -> Result<(Remote, Secret), String> {
     let url = entry.connection.admin_api_endpoint.parse::<AdminUrl>().map_err(|error| error.to_string())?;
     let token = token(shared, view, entry).await?;
     let client = Client::at(&shared.context.http, url.clone(), token.clone());
-    let ((_, nodes), (layout, factor)) = tokio::try_join!(client.status(), client.layout_and_factor())
-        .map_err(|error| format!("{url}: {error}"))?;
+    let earlier = earlier.and_then(|it| Some((&it.layout, it.factor?)));
+    let ((_, nodes), (layout, factor)) =
+        tokio::try_join!(client.status(), client.layout_and_factor_since(earlier))
+            .map_err(|error| format!("{url}: {error}"))?;
     Ok((Remote { url, nodes, layout, factor }, token))
 }
 

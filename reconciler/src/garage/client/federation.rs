@@ -72,12 +72,24 @@ fn dialed(body: &[u8]) -> Result<Dialed, Error> {
 impl Client {
     /// The layout, and the replication factor if the node shows it. No call of the Admin API reports the factor directly.
     pub(crate) async fn layout_and_factor(&self) -> Result<(Layout, Option<usize>), Error> {
+        self.layout_and_factor_since(None).await
+    }
+
+    /// The same after an earlier answer. A preview of staged roles computes a layout, so it is not repeated for the same ones.
+    pub(crate) async fn layout_and_factor_since(
+        &self,
+        earlier: Option<(&Layout, usize)>,
+    ) -> Result<(Layout, Option<usize>), Error> {
         let body = self.get("GetClusterLayout").await?;
-        let factor = match wire::json::<Placement>(&body)?.factor() {
+        let layout = wire::layout(&body)?;
+        let known = earlier
+            .filter(|(then, _)| **then == layout && !layout.staged.is_empty())
+            .map(|(_, factor)| factor);
+        let factor = match wire::json::<Placement>(&body)?.factor().or(known) {
             Some(factor) => Some(factor),
             None => previewed_factor(&self.post("PreviewClusterLayoutChanges", None::<&()>).await?)?,
         };
-        Ok((wire::layout(&body)?, factor))
+        Ok((layout, factor))
     }
 
     /// `ConnectClusterNodes` with one `host:port`, which the node resolves.
