@@ -253,7 +253,8 @@ async fn serve(
                 Ok(Answer { text, result: labels.verdict, share })
             }
             Route::Warn => {
-                Ok(Answer { text: warn::answer(&body).ok_or(Refused::NoUid)?, result: "allowed", share })
+                let text = warn::answer(&body, &*shared.lookups).await.ok_or(Refused::NoUid)?;
+                Ok(Answer { text, result: "allowed", share })
             }
             Route::Convert => convert(body, share, shared, span).await,
         }

@@ -1,11 +1,12 @@
-//! Warns about spec fields that the operator does not run (V40). This route allows every request.
+//! Warns about spec fields that the operator does not run (V40), and about likely mistakes. This route allows every request.
 
 use holdfast_crds::resources::support;
 use holdfast_crds::text::json::{self, Raw, Text};
-use holdfast_crds::validate::Verdict;
+use holdfast_crds::validate::{self, Fact, Verdict};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::lookup::Lookups;
 use crate::{admission, uid};
 
 /// A larger object gets no warning, because its parsed form takes many times its size in memory.
@@ -32,14 +33,23 @@ fn parse(object: Option<Raw<'_>>) -> Option<Value> {
     serde_json::from_str(object.filter(|object| object.0.len() <= LARGEST)?.0).ok()
 }
 
+/// V48. A site that cannot be read costs only this warning.
+async fn of_external_node(object: &Value, lookups: &dyn Lookups) -> Option<String> {
+    let (namespace, name) = validate::site_of_external_node(object)?;
+    let Fact::Known(site) = lookups.site(namespace, name).await else { return None };
+    validate::external_node_warning(object, &site?)
+}
+
 /// The response to the review in `body`; `None` if it has no `uid`.
-pub(crate) fn answer(body: &[u8]) -> Option<Vec<u8>> {
+pub(crate) async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(512);
     match std::str::from_utf8(body).ok().and_then(|text| json::from_str::<Review<'_>>(text).ok()) {
         Some(Review { request }) => {
-            let old = parse(request.old_object);
-            let warnings = parse(request.object).map(|new| support::warnings(old.as_ref(), &new));
-            let verdict = Verdict { refusal: None, warnings: warnings.unwrap_or_default() };
+            let mut verdict = Verdict::default();
+            if let Some(new) = parse(request.object) {
+                verdict.warnings = support::warnings(parse(request.old_object).as_ref(), &new);
+                verdict.warnings.extend(of_external_node(&new, lookups).await);
+            }
             admission::write(&request.uid, &verdict, &mut out);
         }
         None => admission::write(&uid::recover(body)?, &Verdict::default(), &mut out),
@@ -50,9 +60,43 @@ pub(crate) fn answer(body: &[u8]) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use futures::FutureExt as _;
+    use futures::future::BoxFuture;
+    use holdfast_crds::validate::{Member, Parent, StoredSite};
     use serde_json::json;
 
     use super::*;
+
+    /// Every GarageCluster has the zone `east`.
+    struct East;
+
+    impl Lookups for East {
+        fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+            Fact::default()
+        }
+
+        fn parent<'a>(&'a self, _: &'a str, _: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>> {
+            std::future::ready(Fact::default()).boxed()
+        }
+
+        fn site<'a>(&'a self, _: &'a str, _: &'a str) -> BoxFuture<'a, Fact<Option<StoredSite>>> {
+            let cluster = serde_json::from_value(json!({"metadata": {}, "spec": {"zone": "east"}})).unwrap();
+            std::future::ready(Fact::Known(Some(StoredSite { cluster, nodes: Vec::new() }))).boxed()
+        }
+    }
+
+    fn answer(body: &[u8]) -> Option<Vec<u8>> {
+        super::answer(body, &East).now_or_never().unwrap()
+    }
+
+    #[test]
+    fn an_external_node_in_the_zone_of_its_writer_is_allowed_with_a_warning() {
+        let spec = json!({"zone": "east", "clusterRef": {"name": "store"}, "external": {"address": "a"}});
+        let node = json!({"kind": "GarageNode", "metadata": {"namespace": "objects"}, "spec": spec});
+        let created = response(&node, &Value::Null);
+        assert_eq!(created["allowed"], true);
+        assert!(created["warnings"].to_string().contains("is the zone of the Writer"), "{created}");
+    }
 
     fn response(object: &Value, old: &Value) -> Value {
         let review = json!({"request": {"uid": "u", "object": object, "oldObject": old}});

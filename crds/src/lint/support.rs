@@ -1,10 +1,10 @@
-//! Reports the fields that the operator does not run (V40), and values with a wrong unit.
+//! Reports the fields that the operator does not run (V40), and values that are probably mistakes.
 
 use super::kustomize::{self, Role};
 use super::report::Level;
 use super::{Severity, Subject};
 use crate::resources::support::{Values, unsupported};
-use crate::validate::unit_slips;
+use crate::validate::{federation_slips, unit_slips};
 
 pub(super) fn warn(subject: &mut Subject<'_>) {
     let value = subject.value();
@@ -30,7 +30,9 @@ pub(super) fn warn(subject: &mut Subject<'_>) {
             }
         }
     }
-    for slip in unit_slips(&value) {
-        subject.add(subject.locate(&slip.path).0, Severity::Warning, "V41", slip.message);
+    for (rule, slips) in [("V41", unit_slips(&value)), ("V48", federation_slips(&value))] {
+        for slip in slips {
+            subject.add(subject.locate(&slip.path).0, Severity::Warning, rule, slip.message);
+        }
     }
 }

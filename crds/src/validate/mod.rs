@@ -17,6 +17,7 @@ mod destructive;
 mod disks;
 mod edit;
 mod factor;
+mod federation;
 mod flux;
 mod form;
 mod group;
@@ -42,6 +43,8 @@ use std::borrow::Cow;
 use std::fmt;
 
 pub(crate) use about::{About, Findings, Refused, ascii};
+pub(crate) use federation::federation_slips;
+pub use federation::{external_node_warning, site_of_external_node};
 pub use flux::takes_back;
 pub use rebuild::Progress as RebuildProgress;
 pub use removal::StoredSite;

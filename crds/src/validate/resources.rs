@@ -9,7 +9,7 @@ use crate::text::units::amount;
 /// One MiB, in the billionths that [`amount`] counts.
 const LEAST: i128 = 1_000_000_000 << 20;
 
-/// A value that probably has the wrong unit.
+/// A value that is probably a mistake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Slip {
     /// The keys and list indexes that lead from the object to the value.

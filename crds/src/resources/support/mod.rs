@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::ids::Quoted;
 use crate::resources::convert::{Version, convert_value};
 use crate::resources::managers::irreversible_edits;
-use crate::validate::{ascii, unit_slips};
+use crate::validate::{ascii, federation_slips, unit_slips};
 
 mod admin_token;
 mod gateways;
@@ -250,7 +250,7 @@ fn unknown(table: &[Row], object: &Value) -> Vec<Unsupported> {
 }
 
 /// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40), its new values with a
-/// wrong unit, and manual edits that its manifest cannot take back.
+/// wrong unit or that keep sites apart, and manual edits that its manifest cannot take back.
 pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     /// The API server truncates a response whose warnings exceed 4096 characters.
     const MOST: usize = 12;
@@ -263,8 +263,9 @@ pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
         warnings
             .push(format!("{} more fields are not run; garage-holdfast lint lists them", added.len() - MOST));
     }
-    let known = old.map(unit_slips).unwrap_or_default();
-    let slips = unit_slips(new).into_iter().filter(|slip| !known.contains(slip));
+    let slips = |object| [unit_slips(object), federation_slips(object)].concat();
+    let known = old.map(slips).unwrap_or_default();
+    let slips = slips(new).into_iter().filter(|slip| !known.contains(slip));
     warnings.extend(slips.map(|slip| slip.message).take(MOST.saturating_sub(added.len())));
     warnings.extend(old.into_iter().flat_map(|old| irreversible_edits(old, new)).map(ascii));
     warnings
