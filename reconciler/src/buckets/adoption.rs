@@ -1,7 +1,7 @@
 //! The checks that every existing bucket or key passes before an object gets it, however it was found (B21, B23, B24).
 
 use holdfast_crds::buckets::names::NEW_KEY;
-use holdfast_crds::buckets::{GarageKey, Name};
+use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
 use holdfast_crds::reports::conditions::AccessReason;
 use holdfast_crds::reports::status::Time;
 
@@ -42,7 +42,7 @@ pub(crate) enum Objection {
     Replaced(String),
     /// This object of an earlier namespace had it.
     Former(Name),
-    /// Another GarageCluster has evidence for the key.
+    /// Another GarageCluster has evidence for it.
     Foreign(Elsewhere),
     /// Nothing says that it belongs to the object.
     Unconfirmed,
@@ -78,7 +78,7 @@ fn unseen<'a>(
     let is_beside = |other: &Name| {
         other.namespace == cluster.namespace && directory.identities.clusters.contains_key(other)
     };
-    ledger.elsewhere(id).iter().filter(move |other| !is_beside(&other.cluster))
+    ledger.elsewhere(id).iter().filter(move |other| other.site.is_some() || !is_beside(&other.cluster))
 }
 
 pub(crate) fn objection<K: Indexed>(
@@ -91,7 +91,7 @@ pub(crate) fn objection<K: Indexed>(
     if found.basis == Basis::BucketId || is_confirmed(object, id, directory) {
         return None;
     }
-    let is_own = ledger.has(Subject::Key, id) || directory.record::<K>(&cluster, id).is_some();
+    let is_own = ledger.has(Subject::of::<K>(), id) || directory.record::<K>(&cluster, id).is_some();
     let foreign = if found.is_known {
         unseen(&cluster, id, ledger, directory).next()
     } else {
@@ -136,9 +136,10 @@ impl Objection {
                 K::kind(&()),
                 owner.namespace
             ),
-            Self::Foreign(Elsewhere { cluster, owner, .. }) => format!(
-                "Garage's ledger gives key {id} to GarageKey {owner} of GarageCluster {cluster}, which may still use it. {instead}. To \
-                 adopt that key, so that deleting this object deletes it for both"
+            Self::Foreign(other) => format!(
+                "Garage's ledger gives {word} {id} to {}, which may still use it. {instead}. To adopt that {word}, so that deleting \
+                 this object deletes it for both",
+                other.title()
             ),
             Self::Unconfirmed => format!(
                 "Garage has no evidence that {word} {id} belongs to this object. {instead}. To adopt it"
@@ -159,6 +160,24 @@ pub(crate) fn check_deletion(key: &GarageKey, ledger: &Ledger, directory: &Direc
         format!("To leave it to that one, delete its record, the Secret {record}")
     };
     key.ids().try_for_each(|id| check_unshared(key, id, &instead, ledger, directory))
+}
+
+/// B33: the same for a bucket that another site has too.
+pub(crate) fn check_bucket_deletion(
+    bucket: &GarageBucket,
+    id: &str,
+    ledger: &Ledger,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    let Some(other) = ledger.elsewhere(id).first().filter(|_| !is_confirmed(bucket, id, directory)) else {
+        return Ok(());
+    };
+    let question = format!(
+        "bucket {id} stays, because Garage's ledger also gives it to {}. To leave it to that one, set spec.deletionPolicy to Retain. \
+         To delete it for both",
+        other.title()
+    );
+    Err(ask(bucket, id, &question))
 }
 
 /// The same for the key that a rotation has replaced.
@@ -186,12 +205,12 @@ fn check_unshared(
 ) -> Result<(), Failure> {
     let cluster = key.cluster();
     let other = unseen(&cluster, id, ledger, directory).next();
-    let Some(Elsewhere { cluster, owner, .. }) = other.filter(|_| !is_confirmed(key, id, directory)) else {
+    let Some(other) = other.filter(|_| !is_confirmed(key, id, directory)) else {
         return Ok(());
     };
     let question = format!(
-        "key {id} still works, because Garage's ledger also gives it to GarageKey {owner} of GarageCluster {cluster}. {instead}. To \
-         delete it for both"
+        "key {id} still works, because Garage's ledger also gives it to {}. {instead}. To delete it for both",
+        other.title()
     );
     Err(Failure { reason: AccessReason::KeyShared, ..ask(key, id, &question) })
 }

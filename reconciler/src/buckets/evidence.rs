@@ -17,6 +17,7 @@ use super::directory::{Directory, Indexed, Link};
 use super::handover::{Origin, key_predecessor, renamed_from};
 use super::import::{MASK, is_generated_id};
 use super::record::Record;
+use super::site::Site;
 use super::tenancy::{Held, Tenancy};
 use super::{Failure, Listing, annotate, rotation, with_alias};
 use crate::garage::Error;
@@ -63,14 +64,28 @@ pub(crate) struct Evidence {
     pub tenancy: Option<Tenancy>,
     /// A later namespace of the owner's name has asked for it (B24).
     pub is_former: bool,
+    /// The zone of the federated site that wrote it (B33).
+    pub site: Option<String>,
 }
 
-/// The evidence that another GarageCluster has for a key.
+/// The evidence that another GarageCluster has for a key, or another site for a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Elsewhere {
+    pub subject: Subject,
     pub cluster: Name,
+    /// The zone of that GarageCluster, if it is another site.
+    pub site: Option<String>,
     pub owner: Name,
     pub token: String,
+}
+
+impl Elsewhere {
+    /// The object, as messages name it.
+    pub(crate) fn title(&self) -> String {
+        let kind = if self.subject == Subject::Key { "GarageKey" } else { "GarageBucket" };
+        let site = self.site.as_ref().map(|zone| format!(" on site {zone}")).unwrap_or_default();
+        format!("{kind} {} of GarageCluster {}{site}", self.owner, self.cluster)
+    }
 }
 
 /// The entry that stores a salt.
@@ -94,6 +109,7 @@ impl Evidence {
             source: None,
             tenancy: None,
             is_former: false,
+            site: None,
         }
     }
 
@@ -161,6 +177,7 @@ impl Evidence {
                 }
                 Some(("revision", revision)) => evidence.revision = Some(revision.parse().ok()?),
                 Some(("previous", id)) => evidence.previous.push(id.to_owned()),
+                Some(("site", zone)) => evidence.site = Some(zone.to_owned()),
                 Some(("source", name)) => evidence.source = Some(name.to_owned()),
                 Some(_) => {}
             }
@@ -179,6 +196,7 @@ impl Evidence {
         let fields = (self.revision.iter().map(|revision| ("revision", revision.to_string())))
             .chain(self.previous.iter().map(|id| ("previous", id.clone())))
             .chain(self.source.iter().map(|name| ("source", name.clone())))
+            .chain(self.site.iter().map(|zone| ("site", zone.clone())))
             .chain(
                 self.tenancy
                     .iter()
@@ -273,7 +291,7 @@ pub(crate) struct Ledger {
     named: BTreeMap<(Subject, Name), BTreeSet<String>>,
     /// The keys that have evidence for any GarageCluster.
     keys: BTreeSet<String>,
-    /// The entries of other GarageClusters for each key.
+    /// The entries of other GarageClusters for each key, and of other sites for each bucket.
     elsewhere: BTreeMap<String, Vec<Elsewhere>>,
     /// The salt of new keys. Two writes can leave two, and the older counts.
     pub salt: Option<String>,
@@ -283,6 +301,7 @@ pub(crate) struct Ledger {
     pub salts: Vec<String>,
     /// How many entries Garage has, of any cluster and kind.
     size: usize,
+    site: Site,
 }
 
 /// How the ledger comes to match an object. The entry is added before any is removed.
@@ -295,14 +314,25 @@ pub(crate) struct Upkeep {
 
 impl Ledger {
     /// `all` may have an entry once for each member.
-    pub(crate) fn new(cluster: &Name, mut all: Vec<Stored>) -> Self {
+    pub(crate) fn of_site(cluster: &Name, site: Site, mut all: Vec<Stored>) -> Self {
         all.sort_by(|one, other| (one.created, &one.token).cmp(&(other.created, &other.token)));
         all.dedup_by(|one, other| one.token == other.token);
-        let mut ledger = Self::default();
+        let mut ledger = Self { site, ..Self::default() };
         for stored in all {
             ledger.insert(cluster, stored);
         }
         ledger
+    }
+
+    #[cfg(test)]
+    pub(crate) fn new(cluster: &Name, all: Vec<Stored>) -> Self {
+        Self::of_site(cluster, Site::default(), all)
+    }
+
+    /// The evidence as this site writes it. An entry that names the site keeps doing so.
+    pub(crate) fn signed(&self, evidence: &Evidence) -> Evidence {
+        let known = || self.latest(evidence.subject, &evidence.id)?.site.clone();
+        Evidence { site: self.site.mark().or_else(known), ..evidence.clone() }
     }
 
     /// Adds the newest entry.
@@ -321,17 +351,19 @@ impl Ledger {
         if evidence.subject == Subject::Key {
             self.keys.extend(evidence.ids().cloned());
         }
-        if is_own {
+        let site = self.site.other_author(&evidence);
+        if is_own && site.is_none() {
             let (subject, id) = (evidence.subject, evidence.id.clone());
             self.named.entry((subject, evidence.owner.clone())).or_default().insert(id.clone());
             let entries = self.entries.entry((subject, id)).or_default();
             entries.retain(|one| one.token != token);
             entries.push(Written { token, at: created, evidence });
-        } else if let (Subject::Key, Some((namespace, name))) =
-            (evidence.subject, entry.cluster.split_once('/'))
+        } else if let Some((namespace, name)) = entry.cluster.split_once('/')
+            && (evidence.subject == Subject::Key || site.is_some())
         {
-            let other =
-                Elsewhere { cluster: Name::new(namespace, name), owner: evidence.owner.clone(), token };
+            let (subject, cluster, owner) =
+                (evidence.subject, Name::new(namespace, name), evidence.owner.clone());
+            let other = Elsewhere { subject, cluster, site, owner, token };
             evidence.ids().for_each(|id| self.elsewhere.entry(id.clone()).or_default().push(other.clone()));
         }
     }
@@ -393,8 +425,9 @@ impl Ledger {
 
     /// The keys that only other GarageClusters have for an object of this name. One of them may be this one under an earlier name.
     pub(crate) fn keys_elsewhere<'a>(&'a self, owner: &'a Name) -> impl Iterator<Item = &'a String> {
-        let named =
-            self.elsewhere.iter().filter(move |(_, others)| others.iter().any(|other| other.owner == *owner));
+        let named = self.elsewhere.iter().filter(move |(_, others)| {
+            others.iter().any(|other| other.subject == Subject::Key && other.owner == *owner)
+        });
         named.map(|(id, _)| id).filter(|id| !self.has(Subject::Key, id))
     }
 
@@ -568,7 +601,10 @@ pub(crate) fn check_alias(
             "this object had it only through spec.bucketId".to_owned()
         }
         Some(other) => format!("it belonged to GarageBucket {}", other.owner),
-        None => "Garage has no evidence that it belongs to this object".to_owned(),
+        None => ledger.elsewhere(id).first().map_or_else(
+            || "Garage has no evidence that it belongs to this object".to_owned(),
+            |other| format!("it belongs to {}", other.title()),
+        ),
     };
     let question = format!(
         "another bucket has the alias {}: {id}, and {whose}. For a new bucket, set another spec.globalAlias. To adopt that one, \

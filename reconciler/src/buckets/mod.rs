@@ -18,6 +18,7 @@ mod permissions;
 pub(crate) mod record;
 pub(crate) mod rotation;
 pub(crate) mod secret;
+pub(crate) mod site;
 pub(crate) mod tenancy;
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,13 @@
 //! Another cluster or a later namespace uses a name again.
 
-use super::access::{World, key_k, placed};
+use super::access::{World, bucket_b, key_k, placed};
 use super::recovery::{cluster, confirm, entries, ledger};
 use super::*;
 use crate::buckets::adoption::{Basis, Found, Objection};
 use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::handover::Origin;
 use crate::buckets::record::Record;
+use crate::buckets::site::Site;
 use crate::buckets::tenancy::Identity;
 
 /// The GarageCluster and the namespace `a` have these UIDs, and were created at these seconds. An entry is written at the second of
@@ -143,4 +144,52 @@ fn the_salt_of_another_cluster_leads_only_to_a_key_that_has_evidence() {
 fn new_keys_of_one_name_take_turns() {
     let need = |name: &str| pace::of_key(&placed(name, json!({}), Value::Null), &World::tenants().0);
     assert!(need("a/app").overlaps(&need("b/app")) && !need("a/app").overlaps(&need("b/other")));
+}
+
+/// The ledger as the site with this zone reads it. The GarageCluster of `east` has the UID `c1`.
+fn on_site(zone: &str, lines: &[&str]) -> Ledger {
+    let spec = json!({"zone": zone, "layoutManagement": {"siteRole": "Follower"}});
+    let status = json!({"federation": {"others": [{"id": "c1", "zone": "east"}]}});
+    let site = Site::of(&from(json!({"metadata": {}, "spec": spec, "status": status})));
+    Ledger::of_site(&cluster(), site, entries("garage/garage", lines))
+}
+
+#[test]
+fn another_site_of_the_same_name_neither_adopts_nor_deletes_nor_reports() {
+    let (world, bucket) = (World::tenants(), placed("a/data", json!({}), Value::Null));
+    for lines in [
+        ["key a/app K site=east", "bucket a/data B site=east"],
+        ["key a/app K uids=c1/n1", "bucket a/data B uids=c1/n1"],
+    ] {
+        for (zone, is_own) in [("east", true), ("south", false)] {
+            let ledger = on_site(zone, &lines);
+            let found = [
+                !matches!(objection(&world, &ledger, true), Some(Objection::Foreign(_))),
+                adoption::check_deletion(&key_k("a/app", json!({})), &ledger, &world.0).is_ok(),
+                adoption::check_bucket_deletion(&bucket_b("a/data", json!({})), "B", &ledger, &world.0)
+                    .is_ok(),
+                !unowned::candidates(&cluster(), &ledger, &world.0).is_empty(),
+                !evidence::buckets(&bucket, &ledger, &world.0).is_empty(),
+            ];
+            assert_eq!(found, [is_own; 5], "{zone} {lines:?}");
+        }
+    }
+}
+
+#[test]
+fn evidence_without_a_site_is_rewritten_by_each_site_that_declares_its_key() {
+    let wanted = ledger(&["key a/app K"]).latest(Subject::Key, "K").unwrap().clone();
+    let upkeep = |ledger: Ledger| {
+        let upkeep = ledger.upkeep(&ledger.signed(&wanted), true).unwrap();
+        (upkeep.adds, upkeep.removes.len())
+    };
+    assert_eq!(upkeep(ledger(&["key a/app K"])), (false, 0), "a site without a federation");
+    assert_eq!(upkeep(on_site("east", &["key a/app K"])), (true, 1));
+    assert_eq!(upkeep(on_site("south side", &["key a/app K site=east"])), (true, 0));
+    assert_eq!(on_site("south side", &[]).signed(&wanted).entry(&cluster()).value, "K site=south%20side");
+    for zone in ["east", "south side"] {
+        let both = on_site(zone, &["key a/app K site=east", "key a/app K site=south%20side"]);
+        assert_eq!(objection(&World::tenants(), &both, false), None);
+        assert_eq!(upkeep(both), (false, 0));
+    }
 }

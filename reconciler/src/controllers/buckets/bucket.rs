@@ -16,10 +16,11 @@ use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, Managed, Run};
 use super::{Kind, adoption, loss, recovery};
-use crate::buckets::adoption::{Basis, Found};
+use crate::buckets::adoption::{Basis, Found, check_bucket_deletion};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Unstored};
 use crate::buckets::pace::{self, Need};
+use crate::buckets::site::Site;
 use crate::buckets::{Failure, bucket, condition, handover, ignored, import, trust};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{BucketInfo, Call, Reply};
@@ -200,6 +201,12 @@ impl Managed for GarageBucket {
         // Garage refuses too, but an empty member may believe that the bucket is empty.
         if !bucket::has_content(&fullest) {
             connection.check_quorum()?;
+            if Site::of(&connection.target).is_federated() {
+                let ledger = run.session.ledger(&connection).await?.unwrap_or_default();
+                run.shared.decide(|directory| {
+                    check_bucket_deletion(&run.object, &fullest.id, &ledger, directory)
+                })?;
+            }
             match run.session.change(&connection, &Call::DeleteBucket { bucket: fullest.id.clone() }).await {
                 Ok(_) => {
                     run.event(false, "Deleted", &format!("Deleted the empty bucket {}", fullest.id)).await;

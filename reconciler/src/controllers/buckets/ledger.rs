@@ -121,7 +121,7 @@ pub(super) async fn salt(
     Ok(Some(salt))
 }
 
-/// Removes the evidence that other GarageClusters have for a key. One that still uses the key writes it again.
+/// Removes the evidence that other GarageClusters have for a bucket or key. One that still uses it writes it again.
 pub(super) async fn remove_elsewhere(session: &mut Session<'_>, id: &str) -> Result<(), Unstored> {
     let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
     let tokens =
@@ -137,8 +137,10 @@ pub(super) async fn keep(
 ) -> Result<(), Unstored> {
     session.memory.obsolete.remove(&(wanted.subject, wanted.id.clone()));
     let connection = session.connect().await.map_err(|_| Unstored::Unread(None))?;
-    let mut wanted = wanted.clone();
-    let retired = recent(session, &connection).await?.1.retired(&wanted);
+    let (mut wanted, retired) = {
+        let (_, ledger) = recent(session, &connection).await?;
+        (ledger.signed(wanted), ledger.retired(wanted))
+    };
     for id in retired {
         let is_deleted = session.memory.obsolete.contains(&(Subject::Key, id.clone()));
         if !is_deleted

@@ -14,6 +14,7 @@ use super::{Kind, Shared, lock, triggers};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::pace::{self, Need, Priority};
+use crate::buckets::site::Site;
 use crate::buckets::{Failure, Listing, check_namespace, import, trust};
 use crate::garage::buckets::{BucketInfo, Call, KeyInfo, Reply};
 use crate::garage::{Client, Error, StatusKind};
@@ -123,7 +124,10 @@ pub(super) async fn read_ledger(
 ) -> Result<Option<Arc<Ledger>>, Error> {
     let request = |client: Client| async move { client.ledger().await };
     match ask(shared, connection, LEDGER, request, |_| false).await {
-        Ok(lists) => Ok(Some(Arc::new(Ledger::new(&Name::of(&connection.named), lists.concat())))),
+        Ok(lists) => {
+            let site = Site::of(&connection.target);
+            Ok(Some(Arc::new(Ledger::of_site(&Name::of(&connection.named), site, lists.concat()))))
+        }
         Err(error) if is_denied(error) => Ok(None),
         Err(error) => Err(error),
     }
