@@ -133,7 +133,7 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 	  $(if $(WITHOUT),--without '$(WITHOUT)')
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
-SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals refills clients sites buckets \
+SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals federations refills clients sites buckets \
   standalone sizes proofs waits evidence large restores rolling successors factor gateways kubelets compatibility
 TESTS := cargo test --locked --workspace --no-fail-fast
 
@@ -175,6 +175,9 @@ soak-replacements:
 
 soak-removals:
 	tests/suite.sh removal federation federation_turns
+
+soak-federations:
+	tests/suite.sh federation_loss federation_changes
 
 soak-refills:
 	HOLDFAST_POOL=1 tests/suite.sh service service_faults refill

@@ -25,6 +25,7 @@ jobs:
           - disks
           - replacements
           - removals
+          - federations
           - refills
           - clients
           - sites

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::operations::operation::{Activity, Stored};
 use holdfast_crds::operations::requests::RequestKind;
 use holdfast_crds::reports::conditions::{
-    ConditionType, FullyReplicatedReason, OutOfServiceReason, PoolsReason,
+    ConditionType, FederationReason, FullyReplicatedReason, OutOfServiceReason, PoolsReason,
 };
 use holdfast_crds::reports::explain::{Urgency, explain};
 use holdfast_crds::reports::snapshots::Snapshots;
@@ -293,10 +293,19 @@ impl Report {
         if let Some(maintenance) = self.service.as_mut().filter(|_| is_stale) {
             maintenance.safe_since = None;
         }
+        let is_site_lost = self.conditions.iter().any(|c| {
+            c.kind == ConditionType::FederationReady.as_str()
+                && c.reason == FederationReason::SiteLost.as_str()
+        });
         for c in &mut self.conditions {
             let is = |kind: ConditionType| c.kind == kind.as_str();
             let next = if c.status == "True" {
                 (is_stale && PERMISSIONS.into_iter().any(is)).then_some(STALE)
+            } else if is_site_lost
+                && is(ConditionType::NodeLocalPoolsReady)
+                && c.reason == PoolsReason::WaitingForMembers.as_str()
+            {
+                Some("See FederationReady.")
             } else {
                 let follows = is(ConditionType::FullyReplicated)
                     || is(ConditionType::DisruptionAllowed)

@@ -528,6 +528,8 @@ tests:
     input_series:
       - series: garage_holdfast_federation_turn_timestamp_seconds{namespace="objects",cluster="site-a",holder="west"}
         values: 0x130
+      - series: garage_holdfast_federation_essential_site{namespace="objects",cluster="site-a",zone="west"}
+        values: 1x130
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="FederationReady",status="False",reason="SplitLayout"}
         values: 1x40
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="FederationReady",status="False",reason="SiteUnreachable"}
@@ -545,6 +547,15 @@ tests:
               runbook: docs/src/federation.md#a-site-keeps-the-turn
               summary: Site west has had the turn of the federation of objects/site-a for 2h 7m 0s.
               description: No other site can drain a Node, restart a member or replace a disk. Run kubectl holdfast status on that site.
+      - { eval_time: 119m, alertname: GarageFederationDependsOnSite, exp_alerts: [] }
+      - eval_time: 121m
+        alertname: GarageFederationDependsOnSite
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, zone: west }
+            exp_annotations:
+              runbook: docs/src/federation.md#keep-a-majority
+              summary: The federation of objects/site-a would have no majority without site west.
+              description: While that site is down, keys and buckets cannot be changed, and websites can fail. Spread members and gateways evenly over the sites.
       - { eval_time: 1m, alertname: GarageFederationConflict, exp_alerts: [] }
       - eval_time: 3m
         alertname: GarageFederationConflict

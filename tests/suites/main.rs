@@ -104,6 +104,8 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("catch_up_withheld", catch_up::withheld()),
         ("catch_up_large", catch_up::large()),
         ("kubelet_reboots", catch_up::reboots::suite()),
+        ("federation_loss", federation_turns::loss::suite()),
+        ("federation_changes", federation_turns::changes::suite()),
         ("successor", successor::suite()),
         ("successor_large", successor::large()),
         ("pool_rollouts", rollouts::on_a_pool()),

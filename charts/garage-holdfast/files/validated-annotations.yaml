@@ -16,6 +16,7 @@
 - garage.rajsingh.info/request-turn
 - garage.rajsingh.info/skip-site
 - garage.rajsingh.info/unmanaged-nodes
+- garage.rajsingh.info/lost-nodes
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

@@ -240,6 +240,21 @@ spec:
               The federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been ready for 30 minutes.
             description: >-
               The FederationReady condition names the site and the next step.
+        - alert: GarageFederationDependsOnSite
+          expr: >-
+            max by (namespace, cluster, zone) (garage_holdfast_federation_essential_site) == 1
+          for: 2h
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "federation.md#keep-a-majority") | nindent 12 }}
+            summary: >-
+              The federation of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} would have no majority without site {{ `{{ $labels.zone }}` }}.
+            description: >-
+              While that site is down, keys and buckets cannot be changed, and websites can fail. Spread members and gateways evenly over the sites.
         - alert: GarageGatewayBehind
           expr: >-
             max by (namespace, cluster) (garage_holdfast_gateways{state="Behind"}) > 0
@@ -348,7 +363,7 @@ spec:
               The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
         - alert: GarageQuorumAtRisk
           expr: >-
-            garage_holdfast_condition{type="QuorumAtRisk",status="True"} == 1
+            garage_holdfast_condition{type="QuorumAtRisk",status="True",reason!="NoMajority"} == 1
           for: 1m
           labels:
             severity: critical

@@ -121,6 +121,8 @@ pub mod annotation {
             SKIP_SITE = "skip-site";
             /// The identities of storage nodes that no site of the federation runs.
             UNMANAGED_NODES = "unmanaged-nodes";
+            /// The identities of a site whose disks are lost.
+            LOST_NODES = "lost-nodes";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.

@@ -698,6 +698,15 @@ reasons! {
 }
 
 reasons! {
+    /// The further reason of [`ConditionType::QuorumAtRisk`].
+    #[non_exhaustive]
+    MajorityReason {
+        /// True (bad): half of all nodes with a role are down, or more.
+        NoMajority,
+    }
+}
+
+reasons! {
     /// The further reason of [`ConditionType::DisruptionAllowed`] with `spec.catchUp: Evidence`.
     #[non_exhaustive]
     EvidenceReason {
@@ -788,6 +797,8 @@ reasons! {
     /// Reasons of [`ConditionType::FederationReady`]. Of several problems, the first in this order is the reason.
     #[non_exhaustive]
     FederationReason {
+        /// False: this site was declared lost, and has returned.
+        SiteReplaced,
         /// False: two sites have different layouts with one version.
         SplitLayout,
         /// False: several sites are the Writer.
@@ -800,10 +811,16 @@ reasons! {
         ConfigurationInvalid,
         /// False: two sites have one zone.
         ZoneUsedTwice,
+        /// False: new members wait for a confirmation that the earlier ones of their site are lost, or it cannot take effect.
+        SiteLost,
+        /// False: the new members of a lost site are getting their roles.
+        ReplacingSite,
         /// False: the address of a node reaches another one.
         WrongIdentity,
         /// False: a running node does not accept the connection.
         HandshakeFailed,
+        /// False: half of all nodes with a role are down, or more.
+        NoMajority,
         /// False: a node of another site is not connected.
         SiteUnreachable,
         /// False: members wait for the Writer to give them roles.

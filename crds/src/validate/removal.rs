@@ -128,9 +128,10 @@ fn of_replicas(replicas: usize, is_withdrawal: bool, lookup: &Lookup) -> Result<
             .removal_under_way()
             .is_some_and(|it| node.metadata.name.as_ref() == Some(&it.garage_node))
     };
-    // Members that never started hold nothing, so any number of them may go.
+    // Members that never started hold nothing, so any number of them may go. Those of a federation can run without a role for long.
+    let waits_for_roles = is_withdrawal || removal::federation(&site.cluster).is_some();
     let may_hold_data = |node: &&GarageNode| {
-        node.node_id().is_some() && (!is_withdrawal || node.status.as_ref().is_some_and(|it| it.in_layout))
+        node.node_id().is_some() && (!waits_for_roles || node.status.as_ref().is_some_and(|it| it.in_layout))
     };
     match site.nodes.iter().filter(leaves).filter(may_hold_data).collect::<Vec<_>>()[..] {
         [] => Ok(()),
@@ -184,18 +185,17 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
     let (cluster, member) = (&site.cluster, name(node));
     let refuse =
         |rule, why: &str| Refusal::new(rule, format_args!("{} cannot be removed: {why}", Quoted(&member)));
-    if let Some(fact) = removal::federation(cluster) {
-        return Err(refuse(
-            Rule::V30,
-            &format!("{fact}, so the site is federated; see 'What is not supported' in the manual"),
-        ));
-    }
     let others = || site.nodes.iter().filter(|other| other.metadata.name != node.metadata.name);
     let open = Stored::new(cluster, others().filter(|other| other.node_id().is_some())).activities();
     let start = Start::of_member(Kind::Removal, &member, removal::acknowledged(node).is_some());
     start.may_be_requested(&open).map_err(|why| refuse(Rule::V31, &why))?;
     let Some(leaving) = holder(cluster, node) else { return Ok(()) };
     let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
+    removal::check_federation(cluster, !rest.is_empty()).map_err(|why| refuse(Rule::V30, &why))?;
+    // Only the operator sees the disks of the other sites.
+    if removal::federation(cluster).is_some() {
+        return Ok(());
+    }
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);
     let locations = crate::storage::placement::Locations::of(others());
     fit::check_at(fit::factor(cluster), min_zones, &leaving, &rest, &locations)

@@ -97,6 +97,7 @@ pub(super) fn plan(
         open: &target
             .map_or_else(|| conflicts::activities(cluster, view), |it| Stored::new(it, []).activities()),
         paused: paused(input, target.unwrap_or(cluster), is_busy),
+        lacks_turn: input.federation.as_ref().and_then(|it| it.survey.bars_gateway_eviction()),
         requests: &input.federation.as_ref().map(|it| it.survey.gateway_requests()).unwrap_or_default(),
         named,
         timings: &input.timings,

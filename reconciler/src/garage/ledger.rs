@@ -79,7 +79,7 @@ fn entries(answer: &[u8]) -> Result<Vec<Stored>, Error> {
 }
 
 impl Client {
-    /// The entries of all GarageClusters, oldest first. Garage answers from the asked node's own table.
+    /// The entries of all GarageClusters, oldest first. Garage reads them from half of all nodes with a role, and 2.0 from a majority.
     pub(crate) async fn ledger(&self) -> Result<Vec<Stored>, Error> {
         entries(&self.get("ListAdminTokens").await?)
     }

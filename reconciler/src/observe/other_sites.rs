@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::status::Time;
 
 use crate::garage::{NodeState, StagedChange};
 
@@ -19,6 +20,8 @@ pub struct OtherSites {
     pub(crate) lacks_writer: Option<String>,
     /// Whether the storage nodes of all other sites are verified. `None` without a federation.
     pub(crate) proof: Option<Result<(), String>>,
+    /// When the oldest of their proofs began, unless no other site has storage. `None` without a federation.
+    pub(crate) proofs_since: Option<Result<Option<Time>, String>>,
     /// The nodes about which another site has doubts, each with that site.
     pub(crate) doubted: BTreeMap<NodeId, String>,
     /// The roles of the external GarageNodes.
@@ -33,6 +36,7 @@ impl OtherSites {
         lacks_turn: None,
         lacks_writer: None,
         proof: None,
+        proofs_since: None,
         doubted: BTreeMap::new(),
         roles: Vec::new(),
     };

@@ -97,13 +97,16 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     }
 }
 
-/// F17: the proof that the disk replacement of another site waits for, unless this site has a recent one or is running one.
+/// F17, D15: the proof that the disk replacement or the removal of another site waits for, unless this site has or runs one that will do.
 fn needed_by_another_site(cluster: &GarageCluster) -> Option<Due> {
-    let since = cluster.federation()?.others.iter().filter_map(|site| site.needs_proofs_since).max()?;
+    let others = &cluster.federation()?.others;
+    let after = others.iter().filter_map(|site| site.needs_proofs_after).max();
+    let since = others.iter().filter_map(|site| site.needs_proofs_since).max().max(after)?;
     let verification = cluster.status.as_ref()?.redundancy.as_ref()?.verification.as_ref()?;
     let since = match verification.phase {
         // A proof that was started for it may have become invalid since.
         Phase::Idle => verification.phase_started_at.map_or(since, |at| at.max(since)),
+        _ if after > verification.started_at => after?,
         Phase::Verified
             if verification.verified_at.is_some_and(|at| since.seconds_since(at) > PROOF_SECONDS) =>
         {

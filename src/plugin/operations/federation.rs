@@ -5,15 +5,13 @@ use holdfast_crds::operations::federation::{ALWAYS, Federation, SiteReport};
 use holdfast_crds::reports::explain::Urgency;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_reconciler::operations::proof::Timings;
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::verdict::Verdict;
 use holdfast_terminal::style::{Cell, Style, columns, span};
-
-/// The age at which the operator, too, no longer believes a report.
-const OUTDATED_SECONDS: i64 = 900;
 
 /// One line for each site.
 pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
@@ -27,8 +25,8 @@ pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
             Some(turn) if site.held_turn().is_none() => format!("asks for {}", ago(turn.since)),
             _ => "-".to_owned(),
         };
-        let is_current = !federation.is_skipped(site)
-            && site.reported_at.is_some_and(|at| now.as_second() - at.as_second() <= OUTDATED_SECONDS);
+        let is_current =
+            !federation.is_skipped(site) && !site.is_outdated(Timings::default().silence, Time::new(now));
         let or_unknown =
             |cell: Cell| if is_current { cell } else { Cell("unknown".to_owned(), Some(Urgency::Waiting)) };
         let verified = site.verified_at.filter(|_| site.layout_digest == federation.own.layout_digest);

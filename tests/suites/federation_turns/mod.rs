@@ -1,6 +1,9 @@
 //! Three sites in three namespaces, each with an operator of its own, that connect and take turns. The operators learn about each
 //! other only from Garage. Members have only the addresses of their Pods, until a test gives one a `publicEndpoint`.
 
+pub mod changes;
+pub mod loss;
+mod runbook;
 mod sites;
 
 use std::sync::Arc;
@@ -31,6 +34,7 @@ pub fn suite() -> Suite {
             test!(Ci, the_sites_form_from_manifests_and_reconnect_when_all_pods_have_new_addresses),
             test!(Ci, drains_on_all_sites_at_once_fail_no_request),
             test!(Ci, the_dead_disk_of_a_follower_is_replaced),
+            test!(Ci, loss::a_follower_with_one_member_comes_back_with_its_key),
             test!(Soak, the_writer_gives_and_takes_the_role_of_a_followers_gateway),
             test!(Soak, rollouts_on_two_sites_take_turns),
             test!(Soak, a_site_that_is_cut_off_keeps_its_turn_until_it_is_declared_gone),

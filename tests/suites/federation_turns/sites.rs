@@ -24,7 +24,9 @@ const ZONES: [&str; 4] = ["east", "south", "west", "north"];
 
 pub struct Federation {
     pub bed: Arc<Bed>,
-    /// The Writer, with two members. Clients use the one on `east-2`.
+    /// The Node whose member clients use. No test takes it down under load.
+    entry: &'static str,
+    /// The Writer.
     pub east: Admin,
     pub south: Admin,
     pub west: Admin,
@@ -34,7 +36,7 @@ pub struct Federation {
     overlaps: Arc<Mutex<BTreeSet<Vec<String>>>>,
 }
 
-fn admin_port(zone: &str) -> usize {
+pub fn admin_port(zone: &str) -> usize {
     13_903 + ZONES.iter().position(|it| *it == zone).unwrap()
 }
 
@@ -117,10 +119,13 @@ async fn install_operators(bed: &Bed) -> Result<()> {
 }
 
 /// The objects that a Follower prints for the Writer, once it does.
-async fn for_writer(Admin { bed, site }: &Admin) -> Result<String> {
+pub async fn for_writer(Admin { bed, site }: &Admin) -> Result<String> {
     let list = |object: &Value| {
         let list = &object["status"]["federation"]["forWriter"];
-        if list.is_null() { Err(condition(object, READY).to_string()) } else { Ok(list.to_string()) }
+        let without_role =
+            object["spec"]["storage"]["replicas"].as_u64().filter(|_| object["status"]["layoutVersion"] == 0);
+        let is_whole = list["items"].as_array().is_some_and(|it| Some(it.len() as u64) >= without_role);
+        if is_whole { Ok(list.to_string()) } else { Err(condition(object, READY).to_string()) }
     };
     Ok(site.wait(bed, "the objects for the Writer", WITHIN, list).await?)
 }
@@ -153,17 +158,24 @@ async fn watch_permissions(bed: Arc<Bed>, overlaps: Arc<Mutex<BTreeSet<Vec<Strin
 }
 
 impl Federation {
-    /// Forms the federation from its manifests, unless an earlier test did.
+    /// The federation whose Writer has two members.
     pub async fn get(bed: &Arc<Bed>) -> Result<&'static Self> {
+        Self::with(bed, [2, 1, 1], "east-2").await
+    }
+
+    /// Forms the federation from its manifests, unless an earlier test did. The sites have so many members, four in all.
+    pub async fn with(bed: &Arc<Bed>, members: [usize; 3], entry: &'static str) -> Result<&'static Self> {
         static FEDERATION: OnceCell<std::result::Result<Federation, String>> = OnceCell::const_new();
-        let form = async || Box::pin(Self::form(bed)).await.map_err(|error| error.to_string());
+        let form =
+            async || Box::pin(Self::form(bed, members, entry)).await.map_err(|error| error.to_string());
         Ok(FEDERATION.get_or_init(form).await.as_ref().map_err(String::clone)?)
     }
 
-    async fn form(bed: &Arc<Bed>) -> Result<Self> {
+    async fn form(bed: &Arc<Bed>, members: [usize; 3], entry: &'static str) -> Result<Self> {
         let balancer = Balancer::start(bed.clone());
         install_operators(bed).await?;
-        let (mut east, south, west) = (site(bed, "east", 2), site(bed, "south", 1), site(bed, "west", 1));
+        let (mut east, south, west) =
+            (site(bed, "east", members[0]), site(bed, "south", members[1]), site(bed, "west", members[2]));
         east.site.spec["layoutManagement"]["siteRole"] = json!("Writer");
         for admin in [&south, &east, &west] {
             apply(admin, "5a").await?;
@@ -175,12 +187,12 @@ impl Federation {
         for admin in [&east, &south, &west] {
             says(admin, READY, "Coordinated", "3 sites are connected").await?;
         }
-        let entry = east.site.member(bed, "east-2").await?;
-        let load = Load::new(Arc::new(east.site.store(&[entry], "federated").await?));
+        let member = east.site.member(bed, "east-1").await?;
+        let load = Load::new(Arc::new(east.site.store(&[member], "federated").await?));
         load.write(20, 40_000).await?;
         let overlaps = Arc::<Mutex<_>>::default();
         tokio::spawn(watch_permissions(bed.clone(), overlaps.clone()));
-        Ok(Self { bed: bed.clone(), east, south, west, load: load.into(), balancer, overlaps })
+        Ok(Self { bed: bed.clone(), entry, east, south, west, load: load.into(), balancer, overlaps })
     }
 
     pub fn sites(&self) -> [&Admin; 3] {
@@ -195,9 +207,17 @@ impl Federation {
         Ok(all)
     }
 
+    pub async fn entry(&self) -> Result<Member> {
+        Ok(self
+            .members()
+            .await?
+            .into_iter()
+            .find(|it| it.node == self.entry)
+            .ok_or("the clients' member does not run")?)
+    }
+
     pub async fn layout(&self) -> Result<Value> {
-        let member = self.east.site.member(&self.bed, "east-2").await?;
-        Ok(self.east.site.admin_get(&member, "GetClusterLayout").await?)
+        Ok(self.east.site.admin_get(&self.entry().await?, "GetClusterLayout").await?)
     }
 
     /// Gives the Writer the objects that a Follower prints, and waits until it prints none.
@@ -246,7 +266,7 @@ impl Federation {
     /// Runs a step while clients read and write. No request may fail, and every object that was acknowledged must be read back.
     pub async fn under_load(&self, step: impl Future<Output = Result<()>>) -> Result<()> {
         let mut load = self.load.lock().await;
-        load.store().set_endpoints(&[self.east.site.member(&self.bed, "east-2").await?.s3()]);
+        load.store().set_endpoints(&[self.entry().await?.s3()]);
         let before = load.report();
         load.run(Pace { object_size: 4_000, pause: Duration::from_millis(500), writers: 1 });
         let result = step.await;

@@ -2066,14 +2066,29 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               federation:
                 properties:
+                  acknowledgedAt:
+                    format: date-time
+                    type: string
                   closedSince:
                     format: date-time
                     type: string
                   coordinated:
                     type: boolean
+                  essentialSites:
+                    items:
+                      type: string
+                    type: array
                   forWriter:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  lostNodes:
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  noMajorityAt:
+                    format: date-time
+                    type: string
                   others:
                     items:
                       type: object
@@ -7593,6 +7608,10 @@ spec:
               federation:
                 description: The sites of the federation, and their turn. Set only on a federated site.
                 properties:
+                  acknowledgedAt:
+                    description: Since when every node has acknowledged the layout version without them, or was skipped.
+                    format: date-time
+                    type: string
                   closedSince:
                     description: Since when this site has allowed no disruption. Unset while it may allow one.
                     format: date-time
@@ -7600,10 +7619,25 @@ spec:
                   coordinated:
                     description: Whether every storage node belongs to a site that reports, or is listed in `unmanaged-nodes`.
                     type: boolean
+                  essentialSites:
+                    description: The zones of the sites without which no majority of all roles would remain. Empty with fewer than three sites.
+                    items:
+                      type: string
+                    type: array
                   forWriter:
                     description: A List of the external GarageNodes that the Writer needs for the members of this site.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  lostNodes:
+                    description: The identities in `lost-nodes` whose roles this site is giving to new members.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  noMajorityAt:
+                    description: A recent time at which no site could report, because no majority of all roles was up.
+                    format: date-time
+                    type: string
                   others:
                     description: The last report of each other site.
                     items:

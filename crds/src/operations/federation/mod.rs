@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::ids::{LayoutVersion, NodeId};
-use crate::names::annotation::cluster::{REQUEST_TURN, SKIP_SITE, UNMANAGED_NODES};
+use crate::names::annotation::cluster::{LOST_NODES, REQUEST_TURN, SKIP_SITE, UNMANAGED_NODES};
 use crate::names::h16;
 use crate::operations::rebuild;
 use crate::operations::requests::InvalidRequest;
 use crate::reports::conditions::ConditionType;
 use crate::reports::status::Time;
+use crate::resources::node::GarageNode;
 use crate::resources::schema;
 use crate::resources::spec::SiteRole;
 use crate::resources::v1beta2::GarageCluster;
@@ -45,6 +46,16 @@ pub struct Federation {
     /// A List of the external GarageNodes that the Writer needs for the members of this site.
     #[schemars(schema_with = "schema::object")]
     pub for_writer: Option<Value>,
+    /// The identities in `lost-nodes` whose roles this site is giving to new members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_nodes: Vec<NodeId>,
+    /// Since when every node has acknowledged the layout version without them, or was skipped.
+    pub acknowledged_at: Option<Time>,
+    /// A recent time at which no site could report, because no majority of all roles was up.
+    pub no_majority_at: Option<Time>,
+    /// The zones of the sites without which no majority of all roles would remain. Empty with fewer than three sites.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub essential_sites: Vec<String>,
 }
 
 /// One site's entry in the ledger. Other releases read it too, so unknown fields are ignored.
@@ -83,6 +94,13 @@ pub struct SiteReport {
     pub caught_up: bool,
     /// When its valid proof was completed.
     pub verified_at: Option<Time>,
+    /// When that proof began.
+    pub proof_started_at: Option<Time>,
+    /// The identities of its members whose removal is requested.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub leaving_nodes: BTreeSet<NodeId>,
+    /// Its removal needs a proof of every site that began at or after this time.
+    pub needs_proofs_after: Option<Time>,
     /// The storage nodes that one of its members does not see, and its members that may have lost their metadata.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub doubted_nodes: BTreeSet<NodeId>,
@@ -186,6 +204,11 @@ impl SiteReport {
         format!("site-{:.12}", h16(&format!("{} {}", self.id, self.sequence)))
     }
 
+    /// Whether it is too old to be believed. Each site repeats its report after `heartbeat` seconds.
+    pub fn is_outdated(&self, heartbeat: i64, now: Time) -> bool {
+        self.reported_at.is_none_or(|at| now.seconds_since(at) > 3 * heartbeat)
+    }
+
     /// Its turn, unless it only asks for one.
     pub fn held_turn(&self) -> Option<&Turn> {
         self.turn.as_ref().filter(|turn| turn.phase != TurnPhase::Asking)
@@ -215,7 +238,7 @@ fn words(value: &str) -> impl Iterator<Item = &str> {
     value.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty())
 }
 
-/// Reads the value of `unmanaged-nodes`.
+/// Reads the value of `unmanaged-nodes` or `lost-nodes`.
 pub fn unmanaged_nodes(value: &str) -> Result<BTreeSet<NodeId>, InvalidRequest> {
     let read = |word: &str| {
         word.parse().map_err(|reason| InvalidRequest::Segment { value: word.to_owned(), reason })
@@ -242,6 +265,15 @@ pub fn skipped_sites(value: &str) -> Result<BTreeSet<String>, InvalidRequest> {
 pub const DORMANT: &str =
     "an earlier release ignored publicEndpoint, network.rpcPublicAddr and external GarageNodes";
 
+impl GarageNode {
+    /// Whether it declares a storage node of another site, and is not being deleted.
+    pub fn is_external_storage(&self) -> bool {
+        self.spec.external.is_some()
+            && self.spec.gateway != Some(true)
+            && self.metadata.deletion_timestamp.is_none()
+    }
+}
+
 impl GarageCluster {
     /// What the site knows of its federation.
     pub fn federation(&self) -> Option<&Federation> {
@@ -258,14 +290,24 @@ impl GarageCluster {
         unmanaged_nodes(self.annotation(UNMANAGED_NODES).unwrap_or_default())
     }
 
+    /// The identities in `lost-nodes`.
+    pub fn lost_nodes(&self) -> Result<BTreeSet<NodeId>, InvalidRequest> {
+        unmanaged_nodes(self.annotation(LOST_NODES).unwrap_or_default())
+    }
+
     /// The codes in `skip-site`.
     pub fn skipped_sites(&self) -> Result<BTreeSet<String>, InvalidRequest> {
         skipped_sites(self.annotation(SKIP_SITE).unwrap_or_default())
     }
 
-    /// F20: whether the spec is still the one for which an earlier release reported that it ignores an address or an external
-    /// GarageNode. Applying them could change the layout, which an upgrade must not do.
+    /// [`Self::is_federation_dormant`] for the addresses, which do not depend on a GarageNode.
     pub fn has_dormant_federation_fields(&self) -> bool {
+        self.is_federation_dormant([])
+    }
+
+    /// F20: whether the spec is still the one for which an earlier release ignored an address, or an external one of these
+    /// GarageNodes. Applying them could change the layout, which an upgrade must not do.
+    pub fn is_federation_dormant<'n>(&self, nodes: impl IntoIterator<Item = &'n GarageNode>) -> bool {
         const SIGNS: [&str; 4] = [
             DORMANT,
             "members do not advertise this address",
@@ -274,10 +316,18 @@ impl GarageCluster {
         ];
         let condition =
             self.status.as_ref().and_then(|it| it.condition(ConditionType::UnsupportedFields.as_str()));
-        condition.is_some_and(|it| {
+        let is_reported = condition.is_some_and(|it| {
             it.observed_generation == self.metadata.generation
                 && SIGNS.iter().any(|sign| it.message.contains(sign))
-        })
+        });
+        // The releases that ran only pools wrote neither `UnsupportedFields` nor `runsClaimMembers`.
+        let has_only_run_pools = !self.spec.node_local_pools().is_empty()
+            && (self.status.as_ref())
+                .is_some_and(|it| it.runs_claim_members.is_none() && it.layout_version > Some(0));
+        is_reported
+            || has_only_run_pools
+                && self.spec.site_role() == Some(SiteRole::Writer)
+                && nodes.into_iter().any(GarageNode::is_external_storage)
     }
 }
 

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use request::is_handing_over;
 pub use request::{
-    Request, acknowledged, federation, is_ours, is_requested, needs_two_copies, ordinal, requests, written,
+    Request, acknowledged, check_federation, federation, is_ours, is_requested, needs_two_copies, ordinal,
+    requests, written,
 };
 
 use crate::ids::{LayoutVersion, MemberName, NodeId};

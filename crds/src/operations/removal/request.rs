@@ -98,6 +98,24 @@ pub fn federation(cluster: &GarageCluster) -> Option<&'static str> {
     }
 }
 
+/// D15: checks that a federated site may remove a member that has had a role. `has_others`: another of its members has one.
+pub fn check_federation(cluster: &GarageCluster, has_others: bool) -> Result<(), String> {
+    let Some(fact) = federation(cluster) else { return Ok(()) };
+    let Some(record) = cluster.federation().filter(|it| it.coordinated) else {
+        return Err(format!(
+            "{fact}, so the site is federated, and not every site reports its proofs; see the condition FederationReady"
+        ));
+    };
+    if record.sites().any(|site| !site.unmanaged_nodes.is_empty()) {
+        return Err("no proof covers the unmanaged nodes of this federation; see 'What is not supported' in the manual".to_owned());
+    }
+    if has_others {
+        Ok(())
+    } else {
+        Err("it is the last member of a federated site; see 'Give up a site' in the manual".to_owned())
+    }
+}
+
 /// Why the site cannot remove a dead member: it may have the only copy of a write, or the layout cannot settle without it (D7).
 pub fn needs_two_copies(cluster: &GarageCluster) -> Option<String> {
     let factor = super::fit::factor(cluster);

@@ -359,6 +359,16 @@ requests! {
             "GarageCluster of any site of a federation. Acknowledges storage nodes that take no turns, such as a NAS. Nothing guards against their maintenance, and no proof covers them.",
         )
     },
+    /// `lost-nodes`.
+    LostNodes => RequestSpec {
+        check: Some(|value| crate::operations::federation::unmanaged_nodes(value).map(drop)),
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::LOST_NODES,
+            "identities from the message of `FederationReady`, separated by commas",
+            "GarageCluster of the Writer of a federation. Confirms that the disks of a whole site are lost, so that new members in its zone get their place. These identities never get a role again. Afterwards the value has no effect.",
+        )
+    },
 }
 
 requests! {

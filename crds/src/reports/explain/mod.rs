@@ -138,7 +138,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::ManagementHandleReady => {
             "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
         }
-        ConditionType::QuorumAtRisk => "True means that a partition has lost its write quorum.",
+        ConditionType::QuorumAtRisk => {
+            "True means that a partition has lost its write quorum, or that the keys and buckets of a federation have."
+        }
         ConditionType::DisruptionAllowed => {
             "Whether one more storage node can be down temporarily, such as for a reboot, without failing client reads or writes. It returns to True automatically after each reboot. This condition does not verify redundancy. Do not wipe a disk based on it."
         }
@@ -648,6 +650,9 @@ table! {
         PartitionsBelowQuorum True Act
             "Some partitions have fewer running nodes than a write needs, so client writes fail."
             "Bring the storage nodes back immediately.";
+        NoMajority True Act
+            "Half of all storage nodes and gateways are down, or more. Objects can be read and written, but keys and buckets cannot be changed, and websites and ListBuckets can fail."
+            "Bring the nodes that are down back.";
         AllPartitionsQuorate False Good
             "Every partition has its quorum."
             "Nothing.";
@@ -717,6 +722,9 @@ table! {
             "Nothing.";
     }
     FederationReady {
+        SiteReplaced False Act
+            "A member of this site has an identity that was declared lost. It gets no role, and this site changes no layout and gets no turn."
+            "Delete this GarageCluster, and erase its disks. See 'A site is lost' in the manual.";
         SplitLayout False Act
             "Two sites have different layouts with the same version, so clients can get a wrong 404. No operator changes the layout or takes a member down."
             "Keep all nodes running, and follow 'The layout is split' in the manual.";
@@ -735,12 +743,21 @@ table! {
         ZoneUsedTwice False Act
             "Two sites use one zone, so Garage may keep several copies in one site, and the sites may not dial each other."
             "Give each site its own spec.zone.";
+        SiteLost False Act
+            "Every storage node of a zone is down, and new members wait for their place. That needs a confirmation on the Writer."
+            "Bring the old site back, or follow the message. See 'A site is lost' in the manual.";
+        ReplacingSite False Waiting
+            "The new members of a lost site are getting their roles, or that layout version is settling."
+            "Keep every node running.";
         WrongIdentity False Act
             "The address of a node reaches another node."
             "Give each node an address of its own. After a disk was replaced, finish that replacement.";
         HandshakeFailed False Act
             "A node of another site runs, but ends the connection. It has another RPC secret, or the address reaches another node."
             "Compare the Secrets in spec.network.rpcSecretRef of both sites, and check the address.";
+        NoMajority False Act
+            "Half of all storage nodes and gateways are down, or more. Keys and buckets cannot be changed, no site can report, and none gets the turn."
+            "Bring the nodes back, for example by uncordoning their Nodes. Do not skip a site.";
         SiteUnreachable False Waiting
             "A node of another site is not connected. The operator keeps dialing it, and removes no role."
             "Check that site, and the addresses in the message.";
@@ -1026,9 +1043,9 @@ mod tests {
     use crate::reports::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, EvidenceReason, FactorReason,
         FederationReason, FederationVerifiedReason, FullyReplicatedReason, GatewayReason,
-        IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
-        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason,
-        RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
+        IdentityReplacedReason, MajorityReason, MonitoringReason, NodeReadyReason, OldTokenReason,
+        OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason,
+        ReplaceDiskReason, RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -1059,7 +1076,7 @@ mod tests {
             UnownedKeys: UnownedKeysReason;
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
-            QuorumAtRisk: QuorumReason;
+            QuorumAtRisk: QuorumReason, MajorityReason;
             DisruptionAllowed: DisruptionReason, EvidenceReason;
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;

@@ -2,7 +2,7 @@
 
 use holdfast_crds::buckets::{Name, set};
 use holdfast_crds::names::{ClusterId, annotation, parse_rpc_secret, rpc_fingerprint};
-use holdfast_crds::reports::conditions::AccessReason;
+use holdfast_crds::reports::conditions::{AccessReason, ConditionType, FederationReason};
 use holdfast_crds::resources::spec::{ConnectTo, ConnectToClusterRef, SecretKeyRef};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
@@ -77,6 +77,14 @@ fn sibling(handle: &GarageCluster) -> Option<&ConnectToClusterRef> {
     remote(handle).filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())?.cluster_ref.as_ref()
 }
 
+/// F23: why a site has no say about buckets and keys. Its successor has the same evidence.
+fn given_up(cluster: &GarageCluster) -> Option<String> {
+    let ready = cluster.status.as_ref()?.condition(ConditionType::FederationReady.as_str())?;
+    (ready.reason == FederationReason::SiteReplaced.as_str()).then(|| {
+        format!("the site of GarageCluster {} was declared lost; see its FederationReady", Name::of(cluster))
+    })
+}
+
 /// Why deleting `object` must change nothing in Garage, if so (B11).
 pub(super) async fn leaving(
     shared: &Shared,
@@ -96,7 +104,7 @@ pub(super) async fn leaving(
     let named = parse(stored)?;
     let Some(other) = sibling(&named).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))
     else {
-        return Ok(None);
+        return Ok(given_up(&named));
     };
     let other = Name::new(&cluster.namespace, &other.name);
     let target = shared.get(Kind::Handle, &other).await?;
@@ -118,6 +126,9 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
         None => named.clone(),
     };
     let there = Name::of(&target);
+    if let Some(why) = given_up(&target) {
+        return Err(Failure::cluster(why));
+    }
     // X5: a member that lacks its tables reports that a bucket or key does not exist.
     if let Some(change) = target.factor_change().filter(|change| change.phase.is_closed()) {
         return Err(Failure::cluster(format!("GarageCluster {there} is closed while {}", change.describe())));

@@ -1,5 +1,6 @@
 //! The I/O of a federated site: reads the reports of all sites before the decisions, and publishes its own after them.
 
+use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::reports::conditions::{ConditionType, FederationReason};
 use holdfast_crds::reports::status::Time;
 
@@ -10,6 +11,7 @@ use crate::garage::Client;
 use crate::garage::ledger::Stored;
 use crate::node_names::Places;
 use crate::observe::{Observation, evaluate};
+use crate::operations::disruption::majority;
 use crate::operations::federation::{Decision, Sources, Survey, Write};
 use crate::site_objects::load;
 
@@ -43,10 +45,7 @@ pub(super) async fn read(
     };
     let survey = Survey::read(&sources, now);
     observation.garage.other_sites = survey.other_sites(observation);
-    let has_majority = observation.garage.core.as_ref().is_ok_and(|core| {
-        2 * core.layout.roles.keys().filter(|id| evaluate::is_up(core, **id)).count()
-            > core.layout.roles.len()
-    });
+    let has_majority = majority::missing(observation).is_none();
     Some(Reports { survey, client: read.ok().filter(|_| has_majority).map(|(_, client)| client) })
 }
 
@@ -96,6 +95,31 @@ pub(super) fn connect(
     Ok(())
 }
 
+/// F23. The next observation shows whether it had an effect.
+async fn waive_sync(
+    shared: &Shared,
+    observation: &Observation,
+    memory: &Memory,
+    version: LayoutVersion,
+) -> Result<(), Error> {
+    let answering = observation.garage.core.as_ref().ok().and_then(|core| core.answering);
+    let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
+    let Some(endpoint) = endpoints.iter().min_by_key(|it| it.node != answering) else { return Ok(()) };
+    shared.context.may_write()?;
+    let result = shared.context.http.client(endpoint).waive_sync(version).await;
+    shared
+        .context
+        .actions
+        .count("ClusterLayoutSkipDeadNodes", if result.is_ok() { "executed" } else { "unknown" });
+    match result {
+        Ok(()) => {
+            tracing::info!(%version, "declared the layout synced, because only the tables that all nodes keep lacked a majority");
+        }
+        Err(error) => tracing::warn!(%error, "could not declare the layout synced; retrying"),
+    }
+    Ok(())
+}
+
 /// Performs the actions after the status write. Returns whether their effects must be observed soon.
 pub(super) async fn act(
     shared: &Shared,
@@ -110,6 +134,9 @@ pub(super) async fn act(
         if !shared.context.perform(action, &clients).await?.executed() {
             break;
         }
+    }
+    if let Some(version) = decision.waiver {
+        waive_sync(shared, observation, memory, version).await?;
     }
     for action in &decision.actions {
         shared.context.write(action).await?;

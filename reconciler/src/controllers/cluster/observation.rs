@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::operations::factor::FactorPhase;
+use holdfast_crds::reports::conditions::{ConditionType, FederationReason};
 use holdfast_crds::reports::status::{ServicePhase, Time};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -75,7 +76,13 @@ async fn ask_members(
     // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
     // node.
     let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());
-    let swaps = view.cluster.federation().is_some_and(|it| it.others.iter().any(|site| site.swap.is_some()));
+    let ready =
+        view.cluster.status.as_ref().and_then(|it| it.condition(ConditionType::FederationReady.as_str()));
+    let swaps = view
+        .cluster
+        .federation()
+        .is_some_and(|it| it.others.iter().any(|site| site.swap.is_some()) || !it.lost_nodes.is_empty())
+        || ready.is_some_and(|it| it.reason == FederationReason::SiteLost.as_str());
     let query_all = serving || is_raised || swaps || disruption::needs_peer_views(&view.cluster);
     // Client routing also depends on each member's own view.
     let unsure =

@@ -41,6 +41,8 @@ pub(super) struct SiteMetrics {
     gateways: Option<Gateways>,
     /// The zone of the site that has the turn of the federation, and since when.
     turn: Option<(String, Time)>,
+    /// The zones of the sites without which the federation has no majority.
+    essential_sites: Vec<String>,
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
     without_room: Option<i64>,
@@ -71,6 +73,7 @@ impl SiteMetrics {
                 .as_ref()
                 .and_then(Federation::holder)
                 .map(|(site, turn)| (site.zone.clone(), turn.since));
+            self.essential_sites = federation.map(|it| it.essential_sites).unwrap_or_default();
         }
         for kind in &parts.removed_conditions {
             self.conditions.remove(kind.as_str());
@@ -130,6 +133,7 @@ impl Collector for Sites {
         per_member(&mut encoder, &sites)?;
         operations(&mut encoder, &sites)?;
         turns(&mut encoder, &sites)?;
+        essential_sites(&mut encoder, &sites)?;
         gateways(&mut encoder, &sites)?;
 
         let mut metric = encoder.encode_descriptor(
@@ -322,6 +326,25 @@ fn operations(
     Ok(())
 }
 
+/// The encoder does not escape the value of a label.
+fn escaped(value: &str) -> String {
+    value.replace(['"', '\\', '\n'], "_")
+}
+
+fn essential_sites(
+    encoder: &mut DescriptorEncoder<'_>,
+    sites: &BTreeMap<Cluster, SiteMetrics>,
+) -> std::fmt::Result {
+    let help = "1 if no majority of all roles would remain without the site with this zone; absent otherwise, and with fewer than three sites";
+    let mut metric = encoder.encode_descriptor("federation_essential_site", help, None, MetricType::Gauge)?;
+    for (site, metrics) in sites {
+        for zone in &metrics.essential_sites {
+            metric.encode_family(&labels(site, [("zone", &escaped(zone))]))?.encode_gauge(&1_i64)?;
+        }
+    }
+    Ok(())
+}
+
 fn turns(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetrics>) -> std::fmt::Result {
     let help = "Time at which the site with this zone got the turn of the federation, in seconds since the epoch; absent if none has it";
     let mut metric =
@@ -329,8 +352,7 @@ fn turns(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetr
     for (site, (zone, since)) in
         sites.iter().filter_map(|(site, metrics)| Some((site, metrics.turn.as_ref()?)))
     {
-        // The encoder does not escape the value of a label.
-        let zone = zone.replace(['"', '\\', '\n'], "_");
+        let zone = escaped(zone);
         metric.encode_family(&labels(site, [("holder", &zone)]))?.encode_gauge(&since.as_second())?;
     }
     Ok(())

@@ -13,10 +13,11 @@ use serde_json::json;
 
 use super::{Decision, expect, patch};
 use crate::act::Kind;
+use crate::observe::Role;
 use crate::operations::federation::Attempts;
 use crate::operations::federation::tests::{add_west, ledger};
 use crate::operations::gateways::tests::site::Site;
-use crate::testing::sim::pools::World;
+use crate::testing::sim::pools::{World, id};
 use crate::testing::sim::reconcile::evictable;
 
 #[derive(Clone)]
@@ -178,4 +179,40 @@ fn the_role_of_a_gateway_changes_only_in_the_turn_of_the_writer() {
     follower.after(200);
     assert_eq!(follower.own().gateway_roles, [(follower.site.disks[2], None)]);
     assert_eq!(follower.site.roles().len(), 3);
+}
+
+#[test]
+fn gateways_are_evicted_only_in_a_turn_if_one_on_each_site_would_cost_the_majority() {
+    let mut federation = Federation::new();
+    federation.site.edit(&json!({"gateway": {"podDisruptionBudget": {}}}));
+    let is_open = |federation: &mut Federation| {
+        federation.after(0);
+        let view = federation.site.world.kubernetes();
+        json!(*view.disruption_budgets["site-a-gateway"])["spec"]["minAvailable"] == 2
+    };
+    federation.after(200);
+    assert!(is_open(&mut federation));
+
+    // Four more sites have a gateway each, so 6 of 11 nodes could be down.
+    for (node, zone) in [(0xc1, "a"), (0xc2, "b"), (0xc3, "c"), (0xc4, "d")] {
+        let role = Role { zone: zone.to_owned(), capacity: None, tags: Vec::new() };
+        federation.site.world.layout.roles.insert(id(node), role);
+        federation.site.elsewhere.push(id(node));
+    }
+    federation.west = add_west(&mut federation.site.world);
+    assert!(!is_open(&mut federation));
+    federation
+        .site
+        .world
+        .edit(Kind::Pod, "site-a-gateway-0-0", |pod| pod["spec"]["nodeName"] = "edge".into());
+    federation
+        .site
+        .world
+        .put(Kind::Node, json!({"metadata": {"name": "edge"}, "spec": {"unschedulable": true}}));
+    for _ in 0..3 {
+        federation.after(720);
+    }
+    assert!(!is_open(&mut federation));
+    federation.vote();
+    assert!(is_open(&mut federation));
 }

@@ -85,8 +85,7 @@ impl Client {
         wire::applied(&self.post("ApplyClusterLayout", Some(&json!({ "version": version }))).await?)
     }
 
-    /// `ClusterLayoutSkipDeadNodes`, always with `allowMissingData: false`. True would settle the history without any copy, so
-    /// it is not offered.
+    /// `ClusterLayoutSkipDeadNodes`, always with `allowMissingData: false`. True would settle the history without any copy.
     pub async fn skip_dead_nodes(&self, version: LayoutVersion) -> Result<SkippedDeadNodes, Error> {
         let body = json!({ "version": version, "allowMissingData": false });
         let (ack, sync) = wire::skipped(&self.post("ClusterLayoutSkipDeadNodes", Some(&body)).await?)?;
@@ -94,5 +93,11 @@ impl Client {
             ack_updated: ack.into_iter().collect(),
             sync_updated: sync.into_iter().collect(),
         })
+    }
+
+    /// The same with `allowMissingData: true`. The caller must have seen every table of objects synced (F23).
+    pub(crate) async fn waive_sync(&self, version: LayoutVersion) -> Result<(), Error> {
+        let body = json!({ "version": version, "allowMissingData": true });
+        self.post("ClusterLayoutSkipDeadNodes", Some(&body)).await.map(drop)
     }
 }

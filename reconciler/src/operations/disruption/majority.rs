@@ -19,15 +19,44 @@ pub(crate) fn remains(layout: &Layout, down: usize) -> bool {
     2 * down < layout.roles.len()
 }
 
+/// The places, such as machines or sites, without which no majority would remain, each with the number of roles that would be down.
+pub(crate) fn essential<'a, Place: Ord>(
+    layout: &'a Layout,
+    absent: &BTreeSet<NodeId>,
+    place_of: impl Fn(NodeId, &'a Role) -> Option<Place>,
+) -> Vec<(Place, usize)> {
+    let mut down: BTreeMap<Place, usize> = BTreeMap::new();
+    let present = layout.roles.iter().filter(|(id, _)| !absent.contains(id));
+    for place in present.filter_map(|(id, role)| place_of(*id, role)) {
+        *down.entry(place).or_insert(absent.len()) += 1;
+    }
+    down.into_iter().filter(|(_, down)| !remains(layout, *down)).collect()
+}
+
+/// The observation of a site that has a layout, and whose writes need a majority.
+pub(crate) fn counted(observation: &Observation) -> Option<&Core> {
+    let counts = observation.kubernetes.cluster.spec.consistency_mode() != ConsistencyMode::Dangerous;
+    observation.garage.core.as_ref().ok().filter(|core| counts && !core.layout.roles.is_empty())
+}
+
+/// Why keys and buckets cannot be written now. A member that has handed over to its successor is about to lose its role.
+pub(crate) fn missing(observation: &Observation) -> Option<String> {
+    let core = counted(observation)?;
+    let roles = &core.layout.roles;
+    let down =
+        roles.iter().filter(|(id, role)| !evaluate::is_up(core, **id) && !role.is_handing_over()).count();
+    (!remains(&core.layout, down)).then(|| {
+        format!(
+            "{down} of the {} storage nodes and gateways are down, so no majority remains: keys and buckets cannot be changed, and \
+             websites and ListBuckets can fail",
+            roles.len()
+        )
+    })
+}
+
 /// The observation of a site whose gateways count.
 fn with_gateways(observation: &Observation) -> Option<&Core> {
-    let counts = observation.kubernetes.cluster.spec.consistency_mode() != ConsistencyMode::Dangerous;
-    observation
-        .garage
-        .core
-        .as_ref()
-        .ok()
-        .filter(|core| counts && !core.layout.roles.values().all(Role::is_storage))
+    counted(observation).filter(|core| !core.layout.roles.values().all(Role::is_storage))
 }
 
 /// The gateways that are down, or that the operator is about to restart. Garage shows a deleted Pod as up for a minute.
@@ -73,13 +102,8 @@ pub(crate) fn without_a_machine(
 ) -> Option<Condition> {
     let core = with_gateways(observation)?;
     let absent = absent(observation, core);
-    let mut down: BTreeMap<&str, usize> = BTreeMap::new();
-    for machine in
-        core.layout.roles.keys().filter(|id| !absent.contains(id)).filter_map(|id| machines.get(id))
-    {
-        *down.entry(&machine.name).or_insert(absent.len()) += 1;
-    }
-    let (node, down) = down.into_iter().find(|(_, down)| !remains(&core.layout, *down))?;
+    let machine_of = |id: NodeId, _| Some(machines.get(&id)?.name.as_str());
+    let (node, down) = essential(&core.layout, &absent, machine_of).into_iter().next()?;
     let why = format!(
         "without Node {node}, {down} of the {} storage nodes and gateways would be down, and no majority would remain to change keys \
              and buckets",

@@ -48,7 +48,9 @@ impl Connector<'_> {
         let cluster = &self.observation.kubernetes.cluster;
         let members: Vec<(NodeId, SocketAddr)> = (self.endpoints.iter())
             .filter_map(|endpoint| Some((endpoint.node?, endpoint.address)))
-            .filter(|(id, _)| !cluster.has_retired(*id) && !self.is_outdated(*id))
+            .filter(|(id, _)| {
+                !cluster.has_retired(*id) && !self.is_outdated(*id) && self.survey.given_up().is_none()
+            })
             .collect();
         let (mut new, mut refused) = (BTreeSet::new(), BTreeSet::new());
         for probe in self.probes {
@@ -311,16 +313,12 @@ impl Connector<'_> {
                 );
             }
         }
-        // The old identity of a replacement has lost its role before it counts as retired.
-        let is_serviced = |id: &NodeId| {
-            self.survey.voters().iter().any(|site| site.held_turn().is_some() && site.nodes.contains(id))
-        };
-        for node in external::declared(&self.observation.kubernetes) {
-            let is_open = |id: &NodeId| {
-                !evaluate::is_up(core, *id)
-                    && !is_serviced(id)
-                    && ![dialed, refused, &self.survey.retired].iter().any(|it| it.contains(id))
-            };
+        let view = &self.observation.kubernetes;
+        for node in external::declared(view)
+            .filter(|node| external::outdated(node, self.survey, view, core).is_none())
+        {
+            let is_open =
+                |id: &NodeId| !evaluate::is_up(core, *id) && !dialed.contains(id) && !refused.contains(id);
             if let Some(id) = node.spec.node_id.filter(is_open) {
                 let why = format!(
                     "no site in spec.remoteClusters runs the identity {} of GarageNode {}, so it is not dialed; check its spec.nodeId, \

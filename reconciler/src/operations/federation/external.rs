@@ -109,35 +109,58 @@ fn wanted(node: &GarageNode, survey: &Survey, core: &Core) -> Result<StagedChang
     Ok(StagedChange { id, role: Some(role) })
 }
 
-/// Whether the role of this identity went to another one, or is on its way there. A manifest may still name it.
-fn is_replaced(id: NodeId, survey: &Survey, core: &Core) -> bool {
-    let is_swapped =
-        survey.record.others.iter().any(|site| site.swap.as_ref().is_some_and(|swap| swap.old == id));
-    is_swapped || survey.retired.contains(&id) && !core.layout.roles.contains_key(&id)
+/// Why a GarageNode is ignored: the role of its identity went to another one or was removed, or is on its way there.
+pub(super) fn outdated(
+    node: &GarageNode,
+    survey: &Survey,
+    view: &KubernetesView,
+    core: &Core,
+) -> Option<String> {
+    let (id, name, others) = (node.spec.node_id?, node.name_any(), &survey.record.others);
+    let replaced = |new: NodeId| {
+        format!("the identity of the external GarageNode {name} was replaced; set its spec.nodeId to {new}")
+    };
+    if let Some(swap) = others.iter().filter_map(|site| site.swap.as_ref()).find(|swap| swap.old == id) {
+        return Some(replaced(swap.new));
+    }
+    if core.layout.roles.contains_key(&id) {
+        return None;
+    }
+    if others.iter().any(|site| site.leaving_nodes.contains(&id)) {
+        return Some(format!(
+            "the member of the external GarageNode {name} is being removed; delete that GarageNode"
+        ));
+    }
+    // The old identity of a replacement has lost its role before it counts as retired.
+    let is_serviced = !evaluate::is_up(core, id)
+        && survey.voters().iter().any(|site| site.held_turn().is_some() && site.nodes.contains(&id));
+    let is_retired = survey.retired.contains(&id);
+    successor(node, view, core).filter(|_| is_retired || is_serviced).map(replaced).or_else(|| {
+        is_retired.then(|| {
+            format!("the identity of the external GarageNode {name} was replaced or removed; set its spec.nodeId to the new one, or delete it")
+        })
+    })
 }
 
-/// The only identity in the zone of this GarageNode that no GarageNode names.
+/// The only storage node in the zone of this GarageNode that no GarageNode names.
 fn successor(node: &GarageNode, view: &KubernetesView, core: &Core) -> Option<NodeId> {
-    let of_zone = core.layout.roles.iter().filter(|(_, role)| role.zone == node.spec.zone).map(|(id, _)| *id);
+    let of_zone = core
+        .layout
+        .roles
+        .iter()
+        .filter(|(_, role)| role.is_storage() && role.zone == node.spec.zone)
+        .map(|(id, _)| *id);
     let mut undeclared = of_zone.filter(|id| declared(view).all(|it| it.spec.node_id != Some(*id)));
     undeclared.next().filter(|_| undeclared.next().is_none())
 }
 
 fn storage(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
-    declared(view).filter(|node| node.spec.gateway != Some(true))
+    declared(view).filter(|node| node.is_external_storage())
 }
 
-/// F20: whether the external GarageNodes stay without effect, because an earlier release ignored them.
+/// F20: whether the external GarageNodes stay without effect.
 pub(crate) fn are_dormant(view: &KubernetesView) -> bool {
-    let cluster = &view.cluster;
-    // The releases that ran only pools wrote neither `UnsupportedFields` nor `runsClaimMembers`.
-    let has_only_run_pools = !cluster.spec.node_local_pools().is_empty()
-        && (cluster.status.as_ref())
-            .is_some_and(|it| it.runs_claim_members.is_none() && it.layout_version > Some(0));
-    cluster.has_dormant_federation_fields()
-        || has_only_run_pools
-            && cluster.spec.site_role() == Some(SiteRole::Writer)
-            && storage(view).next().is_some()
+    view.cluster.is_federation_dormant(declared(view))
 }
 
 /// The roles that the layout should have. A node gets its first one only once it is connected.
@@ -145,11 +168,10 @@ pub(super) fn roles(survey: &Survey, observation: &Observation) -> Vec<StagedCha
     let view = &observation.kubernetes;
     let may_assign = survey.record.own.role == Some(SiteRole::Writer) && !are_dormant(view);
     let Some(core) = observation.garage.core.as_ref().ok().filter(|_| may_assign) else { return Vec::new() };
-    let is_due = |id: NodeId| {
-        !is_replaced(id, survey, core) && (core.layout.roles.contains_key(&id) || evaluate::is_up(core, id))
-    };
+    let is_due = |id: NodeId| core.layout.roles.contains_key(&id) || evaluate::is_up(core, id);
     let is_unique = |id: NodeId| storage(view).filter(|node| node.spec.node_id == Some(id)).count() == 1;
-    let changes = storage(view).filter_map(|node| wanted(node, survey, core).ok());
+    let current = storage(view).filter(|node| outdated(node, survey, view, core).is_none());
+    let changes = current.filter_map(|node| wanted(node, survey, core).ok());
     changes.filter(|change| is_due(change.id) && is_unique(change.id)).collect()
 }
 
@@ -176,14 +198,7 @@ pub(super) fn follow(
             let (one, other) = (name.clone().min(it.name_any()), name.clone().max(it.name_any()));
             format!("the external GarageNodes {one} and {other} name one identity; delete the older one, which removes no role")
         });
-        let ready = if id.is_some_and(|id| is_replaced(id, survey, core)) {
-            let mut swaps = survey.record.others.iter().filter_map(|site| site.swap.as_ref());
-            let new = swaps.find(|swap| Some(swap.old) == id).map(|swap| swap.new);
-            let new = new.or_else(|| successor(node, view, core));
-            let new = new.map_or_else(|| "the new one".to_owned(), |id| id.to_string());
-            let why = format!(
-                "the identity of the external GarageNode {name} was replaced; set its spec.nodeId to {new}"
-            );
+        let ready = if let Some(why) = outdated(node, survey, view, core) {
             findings.remark(why.clone());
             Condition::no(NodeReadyReason::NotInLayout, why)
         } else if let Some((reason, why)) =
@@ -225,10 +240,17 @@ pub(super) fn for_writer(
 ) -> Option<Value> {
     let Observation { kubernetes: view, garage } = input.observation;
     let core = garage.core.as_ref().ok().filter(|_| survey.record.own.role != Some(SiteRole::Writer))?;
+    if survey.given_up().is_some() {
+        return None;
+    }
     let writer = survey.writers().first().and_then(|site| Some(site.name.split_once('/')?.1.to_owned()));
     let cluster = writer.clone().unwrap_or_else(|| view.cluster.name_any());
     let members = backend::with_site(input, now.timestamp(), |site| {
-        let members = site.members.all.values().filter(|member| !member.skipped);
+        let members = site
+            .members
+            .all
+            .values()
+            .filter(|member| !member.skipped && !member.record.is_some_and(|it| it.is_to_be_removed));
         let describe = |member: &site::members::member::Member<'_>| {
             let id = member.identity().filter(|id| !view.cluster.has_retired(*id))?;
             let (role, current) = (member.role.as_ref().ok()?, core.layout.roles.get(&id));

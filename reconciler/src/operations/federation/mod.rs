@@ -7,9 +7,11 @@
 mod connect;
 mod external;
 mod layout;
+mod lost;
 pub(crate) mod probe;
 mod report;
 mod reports;
+mod spread;
 mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -18,14 +20,16 @@ pub(crate) mod turn;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::ids::NodeId;
+use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::cluster::REQUEST_TURN;
 use holdfast_crds::operations::federation::{ALWAYS, Federation, RequestedTurn, SiteReport, Turn, TurnPhase};
+use holdfast_crds::operations::removal::{self, Removal};
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::reports::conditions::{
     Condition, DisruptionReason, FederationReason, FederationVerifiedReason, OutOfServiceReason, cut,
 };
 use holdfast_crds::reports::status::Time;
+use k8s_openapi::api::core::v1::Pod;
 
 pub(crate) use self::connect::{Attempts, Dial};
 pub(crate) use self::external::{are_dormant, join};
@@ -35,6 +39,7 @@ pub(crate) use self::reports::Write;
 pub(crate) use self::survey::{Sources, Survey, is_federated};
 use crate::act::Action;
 use crate::garage::{Endpoint, StagedChange};
+use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{KubernetesView, Observation, evaluate};
 use crate::operations::maintenance::ServiceStep;
 use crate::operations::proof::{ProofDecision, Timings};
@@ -117,6 +122,8 @@ pub(crate) struct Decision {
     pub(crate) dials: Vec<Dial>,
     /// To be performed after the status write has succeeded, until one is not executed.
     pub(crate) swap: Vec<Action>,
+    /// F23: the layout version that is declared synced, after the status write has succeeded.
+    pub(crate) waiver: Option<LayoutVersion>,
     /// The writes to external GarageNodes.
     pub(crate) actions: Vec<Action>,
     /// To be performed after the status write has succeeded.
@@ -153,6 +160,9 @@ pub(crate) fn step(input: &Input<'_>, now: Time) -> Decision {
     record.own.objection = swap.as_ref().err().map(|why| cut(why.clone(), 500));
     record.own.swap.clone_from(&guarded.swap);
 
+    let lost = lost::step(input, factor, &mut record, now, &mut findings);
+    spread::report(observation, &mut record, input.timings, now, &mut findings);
+
     let (withheld, note) = follow_turn(input, &guarded, &mut record, now);
     describe_site(input, &mut record.own);
     let stored = cluster.federation().map(|it| &it.own);
@@ -164,10 +174,18 @@ pub(crate) fn step(input: &Input<'_>, now: Time) -> Decision {
         (record.own.sequence, record.own.reported_at) = (record.own.sequence.saturating_add(1), Some(now));
     }
 
-    let writes =
-        if survey.unread.is_none() { reports::writes(&record.own, &survey.published) } else { Vec::new() };
-    let is_active =
-        !dials.is_empty() || survey.unread.is_some() || record.sites().any(|site| site.turn.is_some());
+    let mut writes = Vec::new();
+    if survey.unread.is_none() {
+        // Until the version has settled, a write also needs a majority of the old one.
+        let given_up =
+            survey.unrecorded.iter().filter(|_| record.acknowledged_at.is_none() && lost.actions.is_empty());
+        writes.extend(given_up.map(|id| Write::Create(reports::lost_entry(&record.own, *id))));
+        writes.extend(reports::writes(&record.own, &survey.published));
+    }
+    let is_active = !dials.is_empty()
+        || !record.lost_nodes.is_empty()
+        || survey.unread.is_some()
+        || record.sites().any(|site| site.turn.is_some());
     let mut decision = Decision {
         ready: findings.condition(survey, &record, observation),
         verified: report::verified(survey, &record.own),
@@ -176,13 +194,15 @@ pub(crate) fn step(input: &Input<'_>, now: Time) -> Decision {
         note,
         layout: guarded,
         dials,
-        swap: swap.unwrap_or_default(),
+        swap: if lost.actions.is_empty() { swap.unwrap_or_default() } else { lost.actions },
+        waiver: lost.waiver,
         actions,
         writes,
         wake_after: Duration::from_secs(if is_active { 5 } else { 15 }),
     };
     if cluster.spec.is_suspended() {
-        (decision.dials, decision.swap, decision.actions, decision.writes) = Default::default();
+        (decision.dials, decision.swap, decision.waiver, decision.actions, decision.writes) =
+            Default::default();
     }
     decision
 }
@@ -194,9 +214,9 @@ fn describe_site(input: &Input<'_>, own: &mut SiteReport) {
     let redundancy = input.proof.redundancy.as_ref();
     let is_valid = input.proof.condition.as_ref().is_some_and(Condition::is_true);
     let verification = redundancy.and_then(|it| it.verification.as_ref());
-    own.verified_at = verification
-        .filter(|it| is_valid && it.layout_version == Some(own.layout_version))
-        .and_then(|it| it.verified_at);
+    let valid = verification.filter(|it| is_valid && it.layout_version == Some(own.layout_version));
+    (own.verified_at, own.proof_started_at) =
+        valid.map(|it| (it.verified_at, it.started_at)).unwrap_or_default();
 
     let views = garage
         .peer_views
@@ -213,6 +233,12 @@ fn describe_site(input: &Input<'_>, own: &mut SiteReport) {
 
     let awaits_proof = |it: &Record| it.step == Step::Refill || it.step <= Step::Hold && !it.unverified;
     own.needs_proofs_since = disk_replacement(view).filter(awaits_proof).map(|it| it.step_since);
+
+    own.needs_proofs_after = view.cluster.removal_under_way().and_then(Removal::needed_proof);
+    if let Some(nodes) = &view.garage_nodes {
+        let leaving = nodes.values().filter(|node| removal::is_requested(&view.cluster, node));
+        own.leaving_nodes = leaving.filter_map(|node| node.node_id()).collect();
+    }
 }
 
 /// The disk replacement that the operator is working on.
@@ -220,12 +246,10 @@ fn disk_replacement(view: &KubernetesView) -> Option<Record> {
     Record::of(&view.cluster).ok().flatten().filter(|it| !it.is_over(&view.cluster) && !it.is_paused())
 }
 
-/// Whether a Node on which a member runs is cordoned, as before a drain or a reboot.
-fn is_cordoned(view: &KubernetesView) -> bool {
-    let running = view
-        .pods
-        .iter()
-        .filter(|pod| pods::is_member_pod(pod) && site::members::identity::incarnation(pod).is_some());
+/// Whether a Node on which one of these Pods runs is cordoned, as before a drain or a reboot.
+fn is_cordoned(view: &KubernetesView, counts: impl Fn(&Pod) -> bool) -> bool {
+    let running =
+        view.pods.iter().filter(|pod| counts(pod) && site::members::identity::incarnation(pod).is_some());
     let mut nodes = running.filter_map(|pod| view.nodes.get(pods::node_name(pod)?));
     nodes.any(|node| node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true))
 }
@@ -249,7 +273,8 @@ fn follow_turn(
     }
     let was_open = record.closed_since.is_none();
     let is_acting = local.is_restarting || local.is_serviced;
-    let is_cordoned = is_cordoned(view);
+    let drains_gateway = survey.gateways_need_turns && is_cordoned(view, |pod| is_of_gateway(&pod.metadata));
+    let is_cordoned = is_cordoned(view, pods::is_member_pod);
     let is_used = (was_open || is_acting) && !local.is_caught_up
         || local.is_returning
         || layout.is_wanted && layout.waits.is_none();
@@ -270,7 +295,7 @@ fn follow_turn(
         && phase == Some(TurnPhase::Held)
         && survey.bars_disruption().is_none();
     record.closed_since = match record.closed_since {
-        _ if opens || local.has_open_budget => None,
+        _ if opens || local.has_open_budget || drains_gateway && phase == Some(TurnPhase::Held) => None,
         // A time in the future means that the clock went back.
         since => Some(since.filter(|since| *since <= now).unwrap_or(now)),
     };
@@ -282,7 +307,8 @@ fn follow_turn(
         .any(|it| it.as_ref().is_some_and(|it| it.reason == OutOfServiceReason::WaitingForTurn.as_str()));
     let repairs = is_acting || waits_for_turn || layout.is_wanted;
     let disrupts =
-        (is_requested && local.may_disrupt || local.would_restart) && survey.lagging_site().is_none();
+        (is_requested && local.may_disrupt || local.would_restart || drains_gateway && local.is_caught_up)
+            && survey.lagging_site().is_none();
     // The site whose node is down or broken may need the turn to repair it, and this one cannot catch up before.
     let is_broken = |id: &NodeId| {
         garage.core.as_ref().is_ok_and(|core| !evaluate::is_up(core, *id))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::names::annotation::cluster::{SKIP_SITE, UNMANAGED_NODES};
+use holdfast_crds::names::annotation::cluster::{LOST_NODES, SKIP_SITE, UNMANAGED_NODES};
 use holdfast_crds::operations::federation::{Federation, SiteReport};
 use holdfast_crds::reports::conditions::{
     Condition, FederationReason as Reason, FederationVerifiedReason, MESSAGE_MAX, cut_message,
@@ -13,7 +13,7 @@ use holdfast_crds::text::units::count;
 use super::survey::Survey;
 use super::{NAMED, probe};
 use crate::garage::AdminUrl;
-use crate::observe::{Observation, evaluate};
+use crate::observe::Observation;
 
 /// What `FederationReady` has to say.
 #[derive(Debug, Default)]
@@ -36,9 +36,11 @@ impl Findings {
     fn of_spec(&mut self, observation: &Observation) {
         let cluster = &observation.kubernetes.cluster;
         let mut invalid = |why: String| self.problem(Reason::ConfigurationInvalid, why);
-        for (key, error) in
-            [(UNMANAGED_NODES, cluster.unmanaged_nodes().err()), (SKIP_SITE, cluster.skipped_sites().err())]
-        {
+        for (key, error) in [
+            (UNMANAGED_NODES, cluster.unmanaged_nodes().err()),
+            (SKIP_SITE, cluster.skipped_sites().err()),
+            (LOST_NODES, cluster.lost_nodes().err()),
+        ] {
             if let Some(error) = error {
                 invalid(format!("{key}: {error}"));
             }
@@ -65,13 +67,14 @@ impl Findings {
         }
     }
 
-    fn of_sites(&mut self, survey: &Survey, observation: &Observation) {
+    fn of_sites(&mut self, survey: &Survey, record: &Federation, observation: &Observation) {
         let core = observation.garage.core.as_ref().ok();
         let has_layout = core.is_none_or(|core| !core.layout.roles.is_empty());
         let no_layout =
             || "the Writer has not created a layout yet, or this site is not connected to it".to_owned();
         let is_known = survey.unread.is_none();
         for (reason, found) in [
+            (Reason::SiteReplaced, survey.given_up()),
             (Reason::SplitLayout, survey.split()),
             (Reason::TwoWriters, survey.two_writers()),
             (Reason::WaitingForLayout, (!has_layout).then(no_layout)),
@@ -96,8 +99,9 @@ impl Findings {
                 self.problem(Reason::ZoneUsedTwice, why);
             }
         }
-        for site in &survey.record.others {
-            let is_cut_off = !site.nodes.iter().any(|id| evaluate::is_up(core, *id));
+        // F24: without a majority, a healthy site is silent too.
+        let is_known = is_known && record.no_majority_at.is_none();
+        for site in survey.record.others.iter().filter(|site| !survey.has_successor(site)) {
             if survey.record.is_skipped(site) {
                 self.remark(format!("{} is skipped until it reports again", site.title()));
             } else if is_known && survey.is_silent(site) {
@@ -106,7 +110,7 @@ impl Findings {
                     Reason::SiteSilent,
                     format!("{} has not reported{since}. {}", site.title(), Survey::if_gone(site)),
                 );
-            } else if is_known && is_cut_off && site.held_turn().is_none() {
+            } else if is_known && !survey.runs(site) && site.held_turn().is_none() {
                 self.remark(format!("no site gets the turn while {} cannot vote", site.title()));
             }
         }
@@ -120,7 +124,7 @@ impl Findings {
         observation: &Observation,
     ) -> Condition<Reason> {
         self.of_spec(observation);
-        self.of_sites(survey, observation);
+        self.of_sites(survey, record, observation);
         self.problems.sort_by_key(|(reason, _)| *reason);
         self.problems.dedup();
         let reason = self.problems.first().map_or(Reason::Coordinated, |(reason, _)| *reason);

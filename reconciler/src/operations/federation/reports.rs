@@ -1,5 +1,8 @@
 //! F11: the sites' reports as entries of the ledger. Each site has one entry, which it overwrites.
 
+use std::collections::BTreeSet;
+
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::h32;
 use holdfast_crds::operations::federation::SiteReport;
 
@@ -7,6 +10,8 @@ use crate::garage::ledger::{Entry, Stored};
 use crate::observe::Layout;
 
 const KIND: &str = "site";
+/// The kind of the entries for the identities of a lost site (F23).
+const LOST: &str = "lost";
 
 /// A report, and the ID of the token that holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +41,20 @@ pub(super) fn read(ledger: &[Stored]) -> Vec<Published> {
 pub(super) fn entry(report: &SiteReport) -> Entry {
     let value = serde_json::json!(report).to_string();
     Entry { cluster: report.name.clone(), kind: KIND.to_owned(), subject: report.id.clone(), value }
+}
+
+/// The identities that a Writer has given up with their site.
+pub(super) fn lost(ledger: &[Stored]) -> BTreeSet<NodeId> {
+    ledger.iter().filter(|it| it.entry.kind == LOST).filter_map(|it| it.entry.subject.parse().ok()).collect()
+}
+
+pub(super) fn lost_entry(writer: &SiteReport, id: NodeId) -> Entry {
+    Entry {
+        cluster: writer.name.clone(),
+        kind: LOST.to_owned(),
+        subject: id.to_string(),
+        value: writer.id.clone(),
+    }
 }
 
 /// The writes that leave `report` as the only one of these entries. A write whose answer was lost can have left several.

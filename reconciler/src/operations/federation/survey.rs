@@ -55,14 +55,24 @@ pub(crate) struct Survey {
     pub(super) unmanaged: BTreeSet<NodeId>,
     /// The storage nodes that are neither acknowledged nor run by a site.
     pub(super) uncovered: BTreeSet<NodeId>,
-    /// The identities that any site has replaced or removed.
+    /// The identities that any site has replaced or removed, and the lost ones.
     pub(super) retired: BTreeSet<NodeId>,
+    /// The identities without a role that were given up with their site.
+    lost: BTreeSet<NodeId>,
+    /// Those of them that the ledger is not known to have.
+    pub(super) unrecorded: BTreeSet<NodeId>,
+    up: BTreeSet<NodeId>,
+    /// F25: a gateway is evicted only in a turn.
+    pub(super) gateways_need_turns: bool,
+    cannot_spare_a_pair: bool,
     /// The first site with another layout of the same version.
     pub(super) split_from: Option<String>,
     /// A storage node of another site that has not answered in this reconcile. Garage shows it as up for a minute or more.
     unanswered: Option<NodeId>,
-    /// A report from before this time is outdated.
-    oldest: Time,
+    /// The zones in `spec.remoteClusters`.
+    listed: BTreeSet<String>,
+    heartbeat: i64,
+    now: Time,
 }
 
 /// The inputs of a survey.
@@ -90,6 +100,9 @@ impl Survey {
         record.own.skips = cluster.skipped_sites().unwrap_or_default();
 
         let core = garage.core.as_ref().ok().filter(|core| !core.layout.roles.is_empty());
+        let is_out = |id: &&NodeId| core.is_some_and(|core| !core.layout.roles.contains_key(id));
+        let lost: BTreeSet<NodeId> = record.lost_nodes.iter().filter(is_out).copied().collect();
+        let nodes = core.into_iter().flat_map(|core| &core.nodes);
         let mut survey = Self {
             record,
             unread: None,
@@ -97,10 +110,17 @@ impl Survey {
             storage: core.into_iter().flat_map(evaluate::storage_nodes).collect(),
             unmanaged: BTreeSet::new(),
             uncovered: BTreeSet::new(),
-            retired: BTreeSet::new(),
+            retired: lost.clone(),
+            unrecorded: lost.clone(),
+            lost,
+            up: nodes.filter(|(_, node)| node.is_up).map(|(id, _)| *id).collect(),
+            gateways_need_turns: false,
+            cannot_spare_a_pair: super::spread::cannot_spare_a_pair(sources.observation),
             split_from: None,
             unanswered: None,
-            oldest: now.plus_seconds(-3 * super::heartbeat(sources.timings)),
+            listed: cluster.spec.remote_clusters.iter().map(|entry| entry.zone.clone()).collect(),
+            heartbeat: super::heartbeat(sources.timings),
+            now,
         };
         match (core, sources.ledger) {
             _ if view.garage_nodes.is_none() => {
@@ -113,12 +133,20 @@ impl Survey {
         if let Some(core) = core {
             survey.compare(core, sources.probes);
         }
+        survey.gateways_need_turns = !survey.is_independent()
+            && super::spread::gateways_need_turns(sources.observation, &survey.record);
         let mut elsewhere = survey.storage.difference(&survey.record.own.nodes).copied();
         survey.unanswered = elsewhere.find(|id| !matches!(garage.workers.get(id), Some(Ok(_))));
         survey
     }
 
     fn read_ledger(&mut self, sources: &Sources<'_>, core: &Core, ledger: &[Stored]) {
+        let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
+        let lost = reports::lost(ledger);
+        self.unrecorded.retain(|id| !lost.contains(id));
+        self.lost.extend(lost.into_iter().filter(|id| !has_role(id)));
+        self.retired = recovery::retired_by_any_site(ledger).into_iter().chain(self.lost.clone()).collect();
+
         let own = &mut self.record.own;
         let running: BTreeSet<NodeId> = sources.memory.identities.values().copied().collect();
         let recorded = recorded_identities(&sources.observation.kubernetes);
@@ -139,8 +167,12 @@ impl Survey {
                 newest.insert(report.id.clone(), report);
             }
         }
-        let is_present = |id: &NodeId| core.layout.roles.contains_key(id) || evaluate::is_up(core, *id);
-        self.record.others = newest.into_values().filter(|site| site.nodes.iter().any(is_present)).collect();
+        // F23: a site that was given up has no vote if it returns.
+        let is_present = |site: &SiteReport| {
+            site.nodes.iter().any(has_role)
+                || !site.nodes.is_disjoint(&self.up) && site.nodes.is_disjoint(&self.lost)
+        };
+        self.record.others = newest.into_values().filter(is_present).collect();
 
         // The role of a member whose records are gone stays with this site.
         let earlier = published.iter().map(|it| &it.report).chain([&*own]).flat_map(|it| &it.nodes).copied();
@@ -156,7 +188,6 @@ impl Survey {
         }
         own.takes_turns |= published.iter().any(|it| it.report.takes_turns);
         self.published = published;
-        self.retired = recovery::retired_by_any_site(ledger);
     }
 
     /// Compares the reports with the layout.
@@ -210,7 +241,28 @@ impl Survey {
     }
 
     pub(super) fn is_silent(&self, site: &SiteReport) -> bool {
-        site.reported_at.is_none_or(|at| at < self.oldest)
+        site.is_outdated(self.heartbeat, self.now)
+    }
+
+    /// Whether a node of the site is up.
+    pub(super) fn runs(&self, site: &SiteReport) -> bool {
+        !site.nodes.is_disjoint(&self.up)
+    }
+
+    /// F23: whether the site is down, and another one has its zone.
+    pub(super) fn has_successor(&self, site: &SiteReport) -> bool {
+        site.id != self.record.own.id
+            && !self.runs(site)
+            && self.record.sites().any(|other| other.id != site.id && other.zone == site.zone)
+    }
+
+    /// F23: why this site is one that the federation has given up.
+    pub(super) fn given_up(&self) -> Option<String> {
+        Some(format!(
+            "node {} of this site was declared lost, and never gets a role again. Its old data could bring deleted objects back, so \
+             delete this GarageCluster and erase its disks; see 'A site is lost' in the manual",
+            self.record.own.nodes.intersection(&self.lost).next()?.short()
+        ))
     }
 
     pub(super) fn not_read(&self) -> Option<String> {
@@ -236,7 +288,8 @@ impl Survey {
     }
 
     pub(super) fn writers(&self) -> Vec<&SiteReport> {
-        let sites = self.record.sites().filter(|site| !self.record.is_skipped(site));
+        let sites =
+            self.record.sites().filter(|site| !self.record.is_skipped(site) && !self.has_successor(site));
         sites.filter(|site| site.role == Some(SiteRole::Writer)).collect()
     }
 
@@ -256,7 +309,7 @@ impl Survey {
 
     /// F16: why no site may change the layout.
     pub(super) fn conflict(&self) -> Option<String> {
-        self.split().or_else(|| self.two_writers())
+        self.given_up().or_else(|| self.split()).or_else(|| self.two_writers())
     }
 
     /// How to continue without a site.
@@ -303,6 +356,18 @@ impl Survey {
             what
         };
         format!("{} {what}", site.title())
+    }
+
+    /// F25: why no gateway of this site may be evicted. A drain that has begun with the member can still take its gateway.
+    pub(crate) fn bars_gateway_eviction(&self) -> Option<String> {
+        let own = &self.record.own;
+        let is_spent = own.caught_up && own.turn.as_ref().is_some_and(|turn| turn.phase == TurnPhase::Used);
+        let spent = || is_spent.then(|| "this site has used its turn".to_owned());
+        let pair = || {
+            self.cannot_spare_a_pair
+                .then(|| "no majority would remain without a gateway and the member on its Node".to_owned())
+        };
+        pair().or_else(|| self.lacks_turn()).or_else(spent).filter(|_| self.gateways_need_turns)
     }
 
     /// F15: why no member may go down even in a turn.
@@ -360,6 +425,25 @@ impl Survey {
         self.unknown_proof().or_else(unmanaged).or_else(unverified).map_or(Ok(()), Err)
     }
 
+    /// D15: when the oldest proof of the other sites began, if there are any.
+    fn proofs_since(&self) -> Result<Option<Time>, String> {
+        self.unknown_proof().map_or(Ok(()), Err)?;
+        if let Some(id) = self.unmanaged.first() {
+            return Err(format!("no proof covers the unmanaged node {}", id.short()));
+        }
+        if let Some(site) = self.unverified_sites().next() {
+            return Err(format!("{} has no valid proof of the current layout yet", site.title()));
+        }
+        let started = |site: &SiteReport| {
+            site.proof_started_at.ok_or_else(|| {
+                format!("{} does not report when its proof began; upgrade its operator", site.title())
+            })
+        };
+        let all: Result<Vec<Time>, String> =
+            self.record.others.iter().filter(|site| self.has_storage(site)).map(started).collect();
+        Ok(all?.into_iter().min())
+    }
+
     /// On the Writer: what the other sites ask for their gateways. A site can name no node of another.
     pub(crate) fn gateway_requests(&self) -> Vec<StagedChange> {
         let serves = self.record.own.role == Some(SiteRole::Writer) && self.unread.is_none();
@@ -368,9 +452,18 @@ impl Survey {
             let is_own = |id: &NodeId| {
                 self.record.sites().all(|other| other.id == site.id || !other.nodes.contains(id))
             };
-            all.extend(site.gateway_roles.iter().filter(|(id, _)| is_own(id)).cloned().map(|(id, role)| {
-                StagedChange { id, role: role.map(|(zone, tags)| Role { zone, capacity: None, tags }) }
-            }));
+            // F26: a site that was given up can only return roles.
+            let takes_part = self.listed.contains(&site.zone) || self.has_storage(site);
+            all.extend(
+                site.gateway_roles
+                    .iter()
+                    .filter(|(id, role)| is_own(id) && (takes_part || role.is_none()))
+                    .cloned()
+                    .map(|(id, role)| StagedChange {
+                        id,
+                        role: role.map(|(zone, tags)| Role { zone, capacity: None, tags }),
+                    }),
+            );
         }
         all
     }
@@ -385,8 +478,10 @@ impl Survey {
             lacks_turn: self.lacks_turn().or_else(|| self.not_answered()),
             lacks_writer: self.conflict().or_else(|| self.no_writer()),
             proof: Some(self.proof_of_others()),
+            proofs_since: Some(self.proofs_since()),
             doubted: voters
                 .iter()
+                .filter(|site| self.runs(site))
                 .flat_map(|site| site.doubted_nodes.iter().map(|id| (*id, site.title())))
                 .collect(),
             roles: super::external::roles(self, observation),

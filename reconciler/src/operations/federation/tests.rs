@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
+mod lost;
+
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::LayoutVersion;
@@ -15,7 +17,7 @@ use super::*;
 use crate::act::Kind;
 use crate::garage::Dialed;
 use crate::garage::ledger::Stored;
-use crate::observe::{Layout, NodeState, OtherSites, Role};
+use crate::observe::{GarageView, Layout, NodeState, OtherSites, Role};
 use crate::testing::sim::pools::{NAME, NAMESPACE, World, id, now};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
@@ -29,6 +31,10 @@ struct Case {
     up: BTreeSet<NodeId>,
     others: Vec<SiteReport>,
     is_ledger_read: bool,
+    /// The entries of the ledger beside the reports.
+    entries: Vec<Stored>,
+    /// Changes what Garage answers.
+    answers: fn(&mut GarageView),
     probes: Vec<Probe>,
     attempts: Attempts,
     now: Time,
@@ -74,6 +80,8 @@ impl Case {
             up: [id(WEST)].into(),
             others: vec![west],
             is_ledger_read: true,
+            entries: Vec::new(),
+            answers: |_| (),
             probes: Vec::new(),
             attempts: Attempts::new(),
             now: Time::new(now()),
@@ -144,7 +152,8 @@ impl Case {
         observation.garage.core.as_mut().unwrap().nodes.extend(remote);
         let mut scene = self.world.scene(observation, self.now.timestamp()).catching_up_at_once();
         scene.observation.garage.workers.retain(|id, _| self.world.queues.contains_key(id));
-        let ledger = ledger(&self.others);
+        (self.answers)(&mut scene.observation.garage);
+        let ledger = [ledger(&self.others), self.entries.clone()].concat();
         let ledger = if self.is_ledger_read { Ok(ledger.as_slice()) } else { Err("no answer") };
         scene.survey(ledger, &self.probes, self.attempts.clone());
         let plans = self.world.decide_and_store(&scene).plans;
@@ -598,4 +607,97 @@ fn a_role_without_an_address_gets_one_only_if_the_member_has_a_fixed_one(
     case.declare(WEST, &json!({"zone": "west", "tags": tags}));
     case.step();
     assert_eq!(case.told.roles[0].role == Some(role("west")), stays);
+}
+
+#[test]
+fn a_site_with_half_of_all_roles_is_named_and_its_absence_blames_no_other() {
+    let mut case = Case::new();
+    for (node, zone) in [(NEW, "south"), (0xc1, "west"), (0xc2, "west"), (0xc3, "west")] {
+        let capacity = (zone == "south").then_some(1 << 30);
+        case.world.layout.roles.insert(id(node), Role { capacity, ..role(zone) });
+        case.up.insert(id(node));
+    }
+    let mut south = case.others[0].clone();
+    (south.id, south.zone, south.nodes) = ("south".to_owned(), "south".to_owned(), [id(NEW)].into());
+    case.others.push(south);
+    case.others.iter_mut().for_each(|site| site.layout_digest = reports::digest(&case.world.layout));
+    let Decision { ready, record, .. } = case.step();
+    assert!(ready.is_true() && ready.message.contains("site west has 4 of the 8"), "{ready:?}");
+    assert_eq!(record.essential_sites, ["west"]);
+
+    let (all, code) = (std::mem::replace(&mut case.up, [id(NEW)].into()), case.others[1].skip_code());
+    case.now = case.now.plus_seconds(1000);
+    let ready = case.step().ready;
+    assert!(ready.reason == Reason::NoMajority && !ready.message.contains(SKIP_SITE), "{ready:?}");
+    let status = case.world.kubernetes().cluster.status.clone().unwrap();
+    assert_eq!(status.condition("QuorumAtRisk").unwrap().reason, "NoMajority");
+
+    case.up = all;
+    assert!(!case.step().ready.message.contains(SKIP_SITE), "the sites have yet to report again");
+    case.now = case.now.plus_seconds(300);
+    assert!(case.step().ready.message.contains(&code));
+}
+
+/// Reads the reports as the next reconcile would.
+fn survey(case: &Case) -> Survey {
+    let mut observation = case.world.observe();
+    observation.garage.core.as_mut().unwrap().nodes.extend(case.up.iter().map(|id| (*id, case.node(None))));
+    let (memory, ledger, timings) =
+        (case.world.memory(&observation), ledger(&case.others), Timings::default());
+    let sources = Sources {
+        observation: &observation,
+        memory: &memory,
+        ledger: Ok(&ledger),
+        probes: &[],
+        timings: &timings,
+    };
+    Survey::read(&sources, case.now)
+}
+
+#[test]
+fn a_site_that_was_given_up_can_only_return_the_roles_of_its_gateways() {
+    let mut case = Case::new();
+    case.others[0].gateway_roles = vec![(id(0xc1), Some(("west".to_owned(), Vec::new()))), (id(0xc2), None)];
+    let requested = |case: &Case| survey(case).gateway_requests().iter().map(|it| it.id).collect::<Vec<_>>();
+    case.edit(&json!({"spec": {"remoteClusters": null}}));
+    assert_eq!(requested(&case), [id(0xc1), id(0xc2)]);
+    case.world.layout.roles.remove(&id(WEST));
+    assert_eq!(requested(&case), [id(0xc2)]);
+}
+
+#[test]
+fn the_writer_gives_no_role_back_to_a_member_that_leaves() {
+    let mut case = Case::new();
+    case.declare(NEW, &json!({"zone": "west"}));
+    case.up.insert(id(NEW));
+    case.step();
+    assert_eq!(case.told.roles.len(), 1);
+    case.others[0].leaving_nodes.insert(id(NEW));
+    assert!(case.step().ready.message.contains("is being removed; delete that GarageNode"));
+    assert_eq!(case.told.roles, []);
+}
+
+#[test]
+fn a_removal_needs_proofs_of_the_other_sites_that_began_after_its_handover() {
+    let mut case = Case::new();
+    let since = |case: &mut Case| {
+        case.step();
+        case.told.proofs_since.clone().unwrap()
+    };
+    assert!(since(&mut case).unwrap_err().contains("no valid proof"));
+    case.others[0].verified_at = Some(case.now);
+    assert!(since(&mut case).unwrap_err().contains("upgrade its operator"));
+    let started = case.now.plus_seconds(-30);
+    case.others[0].proof_started_at = Some(started);
+    assert_eq!(since(&mut case), Ok(Some(started)));
+
+    for (after, is_due) in [(started, false), (case.now, true)] {
+        case.others[0].needs_proofs_after = Some(after);
+        case.step();
+        let verification = json!({"phase": "Verified", "startedAt": started, "verifiedAt": case.now});
+        case.edit(&json!({"status": {"redundancy": {"verification": verification}}}));
+        let site =
+            crate::operations::proof_input::for_proof(&case.world.kubernetes(), &site::Memory::default());
+        assert_eq!(site.due.map(|it| it.since), is_due.then_some(after));
+    }
 }

@@ -38,6 +38,8 @@ pub(crate) struct GatewayFacts<'a> {
     pub(crate) open: &'a [Activity],
     /// Why this reconcile changes no role and restarts no gateway.
     pub(crate) paused: Option<String>,
+    /// F25: why the federation lets no gateway of this site be evicted.
+    pub(crate) lacks_turn: Option<String>,
     /// On a Writer: what the gateways of the other sites need.
     pub(crate) requests: &'a [StagedChange],
     /// The Pod that the rollout names.

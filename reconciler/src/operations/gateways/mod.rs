@@ -87,7 +87,8 @@ pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
     let may_evict = restarts::may_stop_one(facts, &roles.own)
         .and(restarts::would_return(facts, &gateways))
         .and(restarts::have_images(facts, &gateways))
-        .is_ok();
+        .is_ok()
+        && facts.lacks_turn.is_none();
     let (mut plan, is_rendered) = objects::plan(facts, &gateways, &roles.own, may_evict, &mut findings);
     let restarts =
         restarts::plan(facts, &gateways, &roles.own, is_rendered && roles.actions.is_empty(), &mut findings);
@@ -121,6 +122,11 @@ pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
         );
     }
     plan.remarks.extend(restarts.remark);
+    if facts.lacks_turn.is_some() && !gateways.is_empty() {
+        plan.remarks.push(
+            "their budget opens only in a turn of this site, which a cordoned Node asks for, and while a majority would remain".to_owned(),
+        );
+    }
     let condition = report::condition(&gateways, findings, &plan.remarks);
     let mut record = Gateways::default();
     record.nodes = gateways

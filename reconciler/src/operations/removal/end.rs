@@ -75,6 +75,14 @@ pub(super) fn without_identity(
     if let Some(why) = unsettled(core) {
         return Err((Reason::WaitingForLayout, why));
     }
+    // D16: the Writer may be about to give it a role.
+    if facts.is_federated() && facts.now.seconds_since(removal.since) < facts.timings.leaves {
+        let until = removal.since.plus_seconds(facts.timings.leaves);
+        return Err((
+            Reason::WaitingForLayout,
+            format!("the other sites have until {until} to learn of the request"),
+        ));
+    }
     Ok(RemovalStep::keep(
         &enter(removal, Phase::Stopping, facts.now),
         Reason::Stopping,
@@ -142,7 +150,7 @@ pub(super) fn removed(removal: &Removal) -> Condition {
             removal.since
         ),
         None => format!(
-            "{member} was removed at {}. It had no recorded identity, so its disk was kept and not examined",
+            "{member} was removed at {}. No role is on record for it, so its disk was kept and not examined",
             removal.since
         ),
     };

@@ -12,10 +12,10 @@ use kube::ResourceExt as _;
 
 use super::heir::Heir;
 use super::{Check, Facts, Proof, member};
-use crate::observe::Observation;
+use crate::observe::{GarageView, Observation};
 use crate::operations::conflicts;
 use crate::operations::maintenance::Input;
-use crate::operations::proof::{self, Timings};
+use crate::operations::proof::{ProofDecision, Timings};
 
 /// What the other operations decided in this reconciliation, so that no two of them begin together.
 #[derive(Debug, Clone, Copy)]
@@ -87,38 +87,42 @@ pub(super) fn read<'a>(
             .collect(),
         database: databases.clone().find(|it| Some(it.node_id) == current.node_id).cloned(),
         suspects: databases.filter(|it| it.suspected_loss.is_some()).map(|it| it.node_id).collect(),
-        proof: Proof::of(input.proof),
+        proof: Proof::of(input.proof, garage),
         member: member::read(input, current, own, heir.is_some()),
         heir: heir.map(|name| Heir::read(input, &name)),
     }
 }
 
 impl Proof {
-    pub(super) fn of(step: &proof::ProofDecision) -> Self {
+    pub(super) fn of(step: &ProofDecision, garage: &GarageView) -> Self {
         use FullyReplicatedReason as Reason;
+        let others = &garage.other_sites.proofs_since;
         let reason = step.condition.as_ref().map(|condition| condition.reason);
         let verification = step.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
-        let verified = verification.filter(|_| reason == Some(Reason::Verified));
+        let own = verification.and_then(|it| it.layout_version.zip(it.started_at));
         Self {
-            verified: verified.and_then(|it| it.layout_version.zip(it.started_at)),
+            verified: match (reason, others) {
+                (Some(Reason::Verified), None) => own,
+                (Some(Reason::Verified | Reason::VerifiedLocal), Some(Ok(since))) => {
+                    own.map(|(version, started)| (version, since.map_or(started, |since| since.min(started))))
+                }
+                _ => None,
+            },
             is_stuck: matches!(
                 reason,
-                Some(
-                    Reason::Stalled
-                        | Reason::Partial
-                        | Reason::MetadataMayBeLost
-                        | Reason::VerifiedLocal
-                        | Reason::SiteRoleUnset
-                )
-            ),
+                Some(Reason::Stalled | Reason::Partial | Reason::MetadataMayBeLost | Reason::SiteRoleUnset)
+            ) || reason == Some(Reason::VerifiedLocal) && others.is_none(),
         }
     }
 }
 
 fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Check {
     let cluster = &input.observation.kubernetes.cluster;
-    if let Some(fact) = removal::federation(cluster) {
-        return Err(format!("{fact}, so the site is federated; see 'What is not supported' in the manual"));
+    if current.node_id.is_some() {
+        let has_role = |node: &&GarageNode| {
+            node.member().is_some() && node.status.as_ref().is_some_and(|it| it.in_layout)
+        };
+        removal::check_federation(cluster, others.iter().any(has_role))?;
     }
     let rivals =
         others.iter().copied().filter(|node| current.node_id.is_some() && member::identity(node).is_some());

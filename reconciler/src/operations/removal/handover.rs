@@ -151,6 +151,15 @@ pub(super) fn proven(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Resul
             Reason::Stalled,
             "the proof of the remaining nodes cannot finish; see FullyReplicated".to_owned(),
         )),
-        _ => Err((Reason::Verifying, VERIFYING.to_owned())),
+        _ => Err((
+            Reason::Verifying,
+            match &facts.garage.other_sites.proofs_since {
+                Some(Err(why)) => format!("every site must prove its nodes, and {why}"),
+                Some(Ok(_)) => {
+                    "every site is proving its nodes; FullyReplicated shows the progress of each".to_owned()
+                }
+                None => VERIFYING.to_owned(),
+            },
+        )),
     }
 }

@@ -78,6 +78,15 @@ pub(super) fn apply(
     if (facts.member.has_clients || awaits_endpoint) && facts.heir.is_none() {
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
+    if facts.is_federated() {
+        // D15.
+        let why = format!(
+            "the site is ready, but in a federation you remove the role yourself. In a member of the Writer, run `garage layout remove \
+             {id}` and `garage layout apply --version {}`; see 'Remove a member' in the federation runbook",
+            version.0 + 1
+        );
+        return Err((Reason::Stalled, why));
+    }
     let at = evaluate::storage_nodes(core).find(|other| *other != id).or(Some(id));
     let staged = preconditions::change(facts, core, id)?;
     Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with(Action::change_layout(

@@ -1,4 +1,4 @@
-//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D14 are in
+//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D16 are in
 //! `docs/src/rules/removal.md`.
 //!
 //! ```text
@@ -84,6 +84,10 @@ struct Facts<'a> {
 }
 
 impl Facts<'_> {
+    const fn is_federated(&self) -> bool {
+        self.garage.other_sites.proofs_since.is_some()
+    }
+
     /// Whether the member has the role that the removal takes first. One with an heir stays a gateway.
     fn has_role(&self, core: &Core, id: NodeId) -> bool {
         if self.heir.is_some() { heir::stores(core, id) } else { core.layout.roles.contains_key(&id) }
@@ -93,7 +97,7 @@ impl Facts<'_> {
 /// The state of the proof after this reconciliation.
 #[derive(Debug, Clone, Copy, Default)]
 struct Proof {
-    /// The layout version and the start of the proof that is True for the whole site.
+    /// The layout version and the start of the proof that is True. In a federation, it is the oldest start among all sites.
     verified: Option<(LayoutVersion, Time)>,
     /// It cannot continue without an administrator.
     is_stuck: bool,

@@ -79,7 +79,10 @@ pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId
     }
     // A member that hands over to its successor is a gateway, but may still have data.
     let with_data = core.layout.roles.iter().filter(|(_, role)| role.is_storage() || role.is_handing_over());
-    let unowned = with_data.map(|(id, _)| *id).find(|id| Some(*id) != own && !facts.others.contains(id));
+    let is_owned = |id: &NodeId| {
+        Some(*id) == own || facts.others.contains(id) || facts.garage.other_sites.nodes.contains(id)
+    };
+    let unowned = with_data.map(|(id, _)| *id).find(|id| !is_owned(id));
     unowned.map_or(Ok(()), |id| {
         Err(format!(
             "no other member records storage node {}, so it may run on this disk; see NodeLocalPoolsReady",
@@ -104,6 +107,7 @@ pub(super) fn nodes_up(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(),
     if let Some(down) = others.iter().find(|other| !is_there(**other)) {
         return Err((Reason::WaitingForNodes, format!("node {} is down", down.short())));
     }
+    facts.garage.other_sites.vouch_for(&core.nodes, &others).map_err(|why| (Reason::WaitingForNodes, why))?;
     seen_by_the_rest(facts, core, id, &others)
 }
 
@@ -113,7 +117,7 @@ fn seen_by_the_rest(
     id: NodeId,
     nodes: &BTreeSet<NodeId>,
 ) -> Result<(), Waits> {
-    let viewers = evaluate::storage_nodes(core).filter(|other| *other != id);
+    let viewers = facts.garage.viewers(evaluate::storage_nodes(core).filter(|other| *other != id));
     let missed = evaluate::peers_missed(facts.garage.peer_views.as_ref(), viewers, nodes);
     missed.first().map_or(Ok(()), |missed| Err((Reason::WaitingForNodes, missed.to_string())))
 }

@@ -15,7 +15,7 @@ use kube::ResourceExt as _;
 use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
 use crate::backend;
-use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
+use crate::observe::{KubernetesView, Observation, Worker, ZoneRedundancy, evaluate};
 use crate::operations::maintenance::Input;
 
 /// What [`plan`] decided.
@@ -83,7 +83,7 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
     }
     record.ignored_requests.retain(|request| written.contains(request));
     record.min_zones = min_zones(input.observation, record.min_zones);
-    let Some(current) = current(input.observation, &record, now) else {
+    let Some(current) = current(input, &record, now) else {
         return at_rest(input, record, now);
     };
     let step = super::step(&facts::read(input, context, &record, &current, now), &current);
@@ -102,8 +102,8 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
 }
 
 /// The removal in progress, or else the first request.
-fn current(observation: &Observation, record: &MemberRemoval, now: Time) -> Option<Removal> {
-    let Observation { kubernetes, garage } = observation;
+fn current(input: &Input<'_>, record: &MemberRemoval, now: Time) -> Option<Removal> {
+    let Observation { kubernetes, garage } = input.observation;
     if let Some(current) = record.current.as_ref().filter(|it| it.phase.is_under_way()) {
         return Some(current.clone());
     }
@@ -118,7 +118,9 @@ fn current(observation: &Observation, record: &MemberRemoval, now: Time) -> Opti
         .disk_replacement()
         .is_some_and(|it| it.step == Step::Cancel && it.successor == node.member());
     let is_unused = |id: &NodeId| {
-        is_cancelled && garage.core.as_ref().is_ok_and(|core| !core.layout.roles.contains_key(id))
+        garage.core.as_ref().is_ok_and(|core| !core.layout.roles.contains_key(id))
+            && (is_cancelled
+                || removal::federation(&kubernetes.cluster).is_some() && never_had_a_role(input, *id))
     };
     Some(Removal {
         member: node.member()?.to_string(),
@@ -136,6 +138,17 @@ fn current(observation: &Observation, record: &MemberRemoval, now: Time) -> Opti
     })
 }
 
+/// D16: whether the ledger has no entry for an identity without a role, no live version has it, and it has no blocks to hand over.
+fn never_had_a_role(input: &Input<'_>, id: NodeId) -> bool {
+    let garage = &input.observation.garage;
+    let mut trackers = garage.core.iter().filter_map(|core| core.history.trackers.as_ref());
+    let is_up = garage.core.as_ref().is_ok_and(|core| evaluate::is_seen_up(garage, core, id));
+    let has_checks = |it: &Worker| it.name.starts_with("Block resync") && it.queue_length > Some(0);
+    let is_empty = matches!(garage.workers.get(&id), Some(Ok(workers)) if !workers.iter().any(has_checks))
+        && garage.databases.get(&id).is_none_or(|it| it.sizes.objects == 0 && it.sizes.block_refs == 0);
+    input.memory.evidence.lacks(id) && trackers.all(|all| !all.contains_key(&id)) && (is_empty || !is_up)
+}
+
 /// No removal is requested or in progress. The result of the last one is shown for as long as it is true.
 fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
@@ -149,8 +162,9 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
         (removed.excluded, removed.stopped_at) = (true, now);
     }
     let exists = |it: &Removal| nodes(kubernetes).any(|node| node.name_any() == it.garage_node);
-    let is_proven =
-        |it: &Removal| Proof::of(input.proof).verified.is_some_and(|(_, started)| started >= it.since);
+    let is_proven = |it: &Removal| {
+        Proof::of(input.proof, garage).verified.is_some_and(|(_, started)| started >= it.since)
+    };
     let current = record.current.take().filter(|it| {
         let has_role = garage
             .core

@@ -44,6 +44,14 @@ pub struct Evidence {
     pub(crate) missed_removal: BTreeMap<NodeId, bool>,
 }
 
+impl Evidence {
+    /// Whether the ledger was read, and says nothing about this identity.
+    pub(crate) fn lacks(&self, id: NodeId) -> bool {
+        let names = |stored: &Stored| Fact::read(&stored.entry).is_some_and(|fact| fact.id == id);
+        matches!(&self.ledger, Some(Ok(all)) if !all.iter().any(names))
+    }
+}
+
 /// The parts of the status that cannot be observed again.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
-use holdfast_crds::reports::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
+use holdfast_crds::reports::conditions::{
+    Condition, ConditionType, MajorityReason, PoolsReason, QuorumReason, ReadyReason,
+};
 use holdfast_crds::text::list;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
@@ -12,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::condition::is_failure;
 pub use crate::controller_runtime::status_merge::whole;
 use crate::observe::{BlockError, BlockErrors, Core, evaluate};
+use crate::operations::disruption::majority;
 use crate::site::Input;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;
@@ -99,11 +102,18 @@ pub(crate) fn fill(
                     "some partitions have no write quorum: writes fail until enough members are back"
                         .to_owned(),
                 )
+                .written()
+            } else if let Some(why) = majority::missing(input.observation).filter(|_| site.is_federated) {
+                Condition::yes(
+                    MajorityReason::NoMajority,
+                    format!("objects can be read and written, but {why}"),
+                )
+                .written()
             } else {
                 let message = "every partition has its write quorum".to_owned();
-                Condition::no(QuorumReason::AllPartitionsQuorate, message)
+                Condition::no(QuorumReason::AllPartitionsQuorate, message).written()
             };
-            part.conditions.push((ConditionType::QuorumAtRisk, condition.written()));
+            part.conditions.push((ConditionType::QuorumAtRisk, condition));
         }
         part.counters = counters(core, input, now);
     } else if has_layout {

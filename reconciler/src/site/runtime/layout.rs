@@ -63,22 +63,14 @@ pub fn unsettled(core: &Core) -> Option<String> {
     evaluate::settled(&unstaged).err().map(|why| why.to_string())
 }
 
-/// Stages and applies what the layout lacks.
-pub(crate) fn plan(
-    site: &Site,
-    members: &Roster<'_>,
+/// Every change that may be ours: the roles of all members whose identity is persisted.
+pub(crate) fn of_members<'m, 'a>(
+    members: &'m Roster<'a>,
     input: &Input<'_>,
-    cluster: &ClusterView,
-    no_external_operation: bool,
-    actions: &mut Vec<Action>,
+    core: &Core,
     problems: &mut Vec<Problem>,
-) {
-    let Ok(core) = &input.observation.garage.core else { return };
-    if members.stopped || !no_external_operation {
-        return;
-    }
-    // Every change that may be ours: the roles of all members whose identity is persisted.
-    let mut ours: Vec<(&Member<'_>, StagedChange)> = Vec::new();
+) -> Vec<(&'m Member<'a>, StagedChange)> {
+    let mut ours = Vec::new();
     for member in members.all.values().filter(|member| !member.skipped) {
         let Some(id) = member.identity() else { continue };
         if input.observation.kubernetes.cluster.has_retired(id) && !core.layout.roles.contains_key(&id) {
@@ -108,6 +100,24 @@ pub(crate) fn plan(
             Err(why) => problems.push(Problem::new(PoolsReason::WaitingForMembers, why.clone())),
         }
     }
+    ours
+}
+
+/// Stages and applies what the layout lacks.
+pub(crate) fn plan(
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    cluster: &ClusterView,
+    no_external_operation: bool,
+    actions: &mut Vec<Action>,
+    problems: &mut Vec<Problem>,
+) {
+    let Ok(core) = &input.observation.garage.core else { return };
+    if members.stopped || !no_external_operation {
+        return;
+    }
+    let ours = of_members(members, input, core, problems);
     let external = &input.observation.garage.other_sites.roles;
     let wanted = || ours.iter().map(|(_, change)| change).chain(external);
     let mut due: Vec<&StagedChange> = wanted()
@@ -230,7 +240,10 @@ pub(crate) fn plan(
             |id: &NodeId| is_up(id) && evaluate::is_heard(garage, core, *id, evaluate::SILENT_AFTER);
         // Gateways too: no version settles without them.
         if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_there(id)) {
-            let (what, way_out) = if role.is_storage() {
+            let is_remote = site.is_federated && members.all.values().all(|it| it.recorded != Some(*down));
+            let (what, way_out) = if role.is_storage() && is_remote {
+                ("storage node", "it is no member of this site, so see FederationReady".to_owned())
+            } else if role.is_storage() {
                 let remedies = Remedies::of(&input.observation.kubernetes.cluster);
                 (
                     "storage node",

@@ -252,7 +252,7 @@ impl World {
     }
 
     /// The resync worker of a node, as it was at its last step.
-    pub(super) fn resync(queue: u64) -> Worker {
+    pub(crate) fn resync(queue: u64) -> Worker {
         Worker {
             persistent_errors: Some(0),
             ..answers::worker(2, "Block resync worker #1", WorkerState::Idle, 0, Some(queue))

@@ -9,6 +9,7 @@ mod apply;
 mod facts;
 mod pins;
 mod preconditions;
+pub(crate) mod several;
 pub mod swap;
 
 use std::time::Duration;

@@ -77,9 +77,10 @@ pub(super) fn check(
             ),
         ));
     }
-    counts(facts, core, old)?;
+    let lost = BTreeSet::from([old]);
+    counts(core, facts.factor, &lost)?;
     evaluate::gateways_are_up(core).map_err(|why| (Reason::WaitingForQuorum, why))?;
-    quorum(facts, core, old)?;
+    quorum(facts.garage, core, facts.factor, &lost)?;
     // Only the replacement settles a version that the dead identity holds up.
     if let Some(why) = unsettled(core).filter(|_| !evaluate::is_held_up_by(core, old)) {
         return Err((Reason::WaitingForLayout, why));
@@ -89,7 +90,7 @@ pub(super) fn check(
         None => changes(old, role, new, facts.rpc_tag.as_deref()),
     };
     staging(core, &changes)?;
-    peers(facts.garage, core, old, new)?;
+    peers(facts.garage, core, &lost, new)?;
     if let Some(other) = &facts.used_by {
         return Err((
             Reason::IdentityInUse,
@@ -240,44 +241,47 @@ fn new_process(
     }
 }
 
-/// At least `factor` storage roles, and all of them but the old one up.
-fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
+/// At least `factor` storage roles, and all of them but the lost ones up.
+pub(super) fn counts(core: &Core, factor: usize, lost: &BTreeSet<NodeId>) -> Result<(), Waits> {
     let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
-    if storage.len() < facts.factor {
+    if storage.len() < factor {
         return Err((
             Reason::WaitingForLayoutRoles,
             format!(
                 "the layout has {} storage roles and replication.factor is {}; set the factor to the value \
                  that Garage runs with",
                 storage.len(),
-                facts.factor
+                factor
             ),
         ));
     }
-    if let Some(down) = storage.iter().find(|id| **id != old && !evaluate::is_up(core, **id)) {
+    if let Some(down) = storage.difference(lost).find(|id| !evaluate::is_up(core, **id)) {
         return Err((Reason::WaitingForQuorum, format!("storage node {} is down too", down.short())));
     }
     let up = usize::try_from(core.health.storage_nodes_up).unwrap_or(usize::MAX);
-    if up + 1 != storage.len() {
+    let needed = storage.difference(lost).count();
+    if up != needed {
         return Err((
             Reason::WaitingForQuorum,
-            format!(
-                "Garage counts {up} storage nodes up, and {} are needed",
-                storage.len().saturating_sub(1)
-            ),
+            format!("Garage counts {up} storage nodes up, and {needed} are needed"),
         ));
     }
     Ok(())
 }
 
 /// Every living storage node sees every other, and every partition has its quorum in each of their views.
-fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
-    let living: BTreeSet<NodeId> = evaluate::storage_nodes(core).filter(|id| *id != old).collect();
+pub(super) fn quorum(
+    garage: &GarageView,
+    core: &Core,
+    factor: usize,
+    lost: &BTreeSet<NodeId>,
+) -> Result<(), Waits> {
+    let living: BTreeSet<NodeId> = evaluate::storage_nodes(core).filter(|id| !lost.contains(id)).collect();
     let lacks = |what: String| Err((Reason::WaitingForQuorum, what));
-    let views = facts.garage.peer_views.as_ref();
-    facts.garage.other_sites.vouch_for(&core.nodes, &living).or_else(lacks)?;
+    let views = garage.peer_views.as_ref();
+    garage.other_sites.vouch_for(&core.nodes, &living).or_else(lacks)?;
     if let Some(missed) =
-        evaluate::peers_missed(views, facts.garage.viewers(living.iter().copied()), &living).first()
+        evaluate::peers_missed(views, garage.viewers(living.iter().copied()), &living).first()
     {
         return lacks(missed.to_string());
     }
@@ -287,7 +291,7 @@ fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
         .chain([&core.health])
         .find(|health| health.partitions == 0 || health.partitions_quorum != health.partitions);
     short.map_or(Ok(()), |health| {
-        let way = if facts.factor == 2 { WITH_TWO } else { "" };
+        let way = if factor == 2 { WITH_TWO } else { "" };
         lacks(format!(
             "only {} of {} partitions have their quorum{way}",
             health.partitions_quorum, health.partitions
@@ -296,7 +300,7 @@ fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
 }
 
 /// Staging is empty, or exactly ours.
-fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
+pub(super) fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
     let layout = &core.layout;
     if (layout.staged.is_empty() && layout.staged_parameters.is_none()) || is_exactly_staged(layout, ours) {
         return Ok(());
@@ -321,12 +325,17 @@ fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
 }
 
 /// Every living storage node sees the new identity up.
-fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(), Waits> {
+pub(super) fn peers(
+    garage: &GarageView,
+    core: &Core,
+    lost: &BTreeSet<NodeId>,
+    new: NodeId,
+) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForPeers, what));
     if !evaluate::is_up(core, new) {
         return lacks(format!("its peers do not see the new node {} up", new.short()));
     }
-    let living = evaluate::storage_nodes(core).filter(|id| *id != old);
+    let living = evaluate::storage_nodes(core).filter(|id| !lost.contains(id));
     let missed =
         evaluate::peers_missed(garage.peer_views.as_ref(), garage.viewers(living), &BTreeSet::from([new]));
     missed.first().map_or(Ok(()), |missed| lacks(missed.to_string()))
@@ -340,7 +349,12 @@ fn old_disk(facts: &Facts<'_>, core: &Core, old: NodeId) -> Option<u64> {
 
 /// Checks that the new disks exist, and that the data disk is not clearly smaller than both the old one and the role's capacity.
 /// The smaller of the two counts, because a capacity may exceed the real disk.
-fn check_free_space(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<(), Waits> {
+pub(super) fn check_free_space(
+    core: &Core,
+    new: NodeId,
+    role: &Role,
+    before: Option<u64>,
+) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForRoom, what));
     let Some(state) = core.nodes.get(&new) else {
         return lacks(format!("the new node {} reports nothing about its disks", new.short()));

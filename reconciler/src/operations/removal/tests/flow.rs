@@ -411,3 +411,28 @@ fn a_member_that_died_before_it_synced_a_layout_version_is_removed(
     world.run_to(Phase::Removed);
     assert_removed(&world, &has_acknowledged);
 }
+
+#[test]
+fn a_federated_site_prints_the_commands_and_continues_once_the_role_is_gone() {
+    let decide = |world: &World| {
+        let mut view = world.view();
+        view.other_sites.nodes = [id(REST[2])].into();
+        view.other_sites.proofs_since = Some(Ok(None));
+        view.peer_views.as_mut().unwrap().remove(&id(REST[2]));
+        let mut facts = world.facts(&view);
+        facts.others.remove(&id(REST[2]));
+        step(&facts, world.stored.as_ref().unwrap())
+    };
+    let mut world = World::new();
+    assert_eq!(phase(&decide(&world)), Phase::Applying);
+    world.run_to(Phase::Applying);
+    let waiting = decide(&world);
+    assert_eq!((reason(&waiting), &waiting.actions), (Reason::Stalled, &Vec::new()));
+    let commands = format!("`garage layout remove {}` and `garage layout apply --version 8`", id(LEAVING));
+    assert!(waiting.condition.unwrap().message.contains(&commands));
+
+    let applying = world.stored.clone();
+    world.run_to(Phase::Settling);
+    world.stored = applying;
+    assert_eq!(phase(&decide(&world)), Phase::Settling);
+}

@@ -92,7 +92,7 @@ fn run(seed: u64, bug: Bug) -> Result<(), Violation> {
         }
         let now = time(world.garage.now);
         let mut facts = facts(&view, &world.settings.timings, now, runs, recorded);
-        (facts.acknowledged, facts.proof) = (lost.then_some(id), Proof::of(&proof));
+        (facts.acknowledged, facts.proof) = (lost.then_some(id), Proof::of(&proof, &view));
         facts.others = world.garage.nodes[..LEAVING].iter().map(|node| node.id).collect();
         let skipped = match bug {
             Bug::None => None,
