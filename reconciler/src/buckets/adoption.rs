@@ -159,7 +159,10 @@ pub(crate) fn check_deletion(key: &GarageKey, ledger: &Ledger, directory: &Direc
         let record = record::name::<GarageKey>(&key.cluster(), key.id().unwrap_or_default());
         format!("To leave it to that one, delete its record, the Secret {record}")
     };
-    key.ids().try_for_each(|id| check_unshared(key, id, &instead, ledger, directory))
+    let cluster = key.cluster();
+    key.ids().try_for_each(|id| {
+        check_unshared(key, id, &instead, unseen(&cluster, id, ledger, directory).next(), directory)
+    })
 }
 
 /// B33: the same for a bucket that another site has too.
@@ -187,24 +190,20 @@ pub(crate) fn check_retirement(
     ledger: &Ledger,
     directory: &Directory,
 ) -> Result<(), Failure> {
-    check_unshared(
-        key,
-        id,
-        "The Secret already has the new credentials. Rotate that GarageKey too",
-        ledger,
-        directory,
-    )
+    let (cluster, instead) =
+        (key.cluster(), "The Secret already has the new credentials. Rotate that GarageKey too");
+    // B33: two sites that have both rotated the key would wait for each other.
+    let user = unseen(&cluster, id, ledger, directory).find(|it| it.site.is_none() || it.id == id);
+    check_unshared(key, id, instead, user, directory)
 }
 
 fn check_unshared(
     key: &GarageKey,
     id: &str,
     instead: &str,
-    ledger: &Ledger,
+    other: Option<&Elsewhere>,
     directory: &Directory,
 ) -> Result<(), Failure> {
-    let cluster = key.cluster();
-    let other = unseen(&cluster, id, ledger, directory).next();
     let Some(other) = other.filter(|_| !is_confirmed(key, id, directory)) else {
         return Ok(());
     };

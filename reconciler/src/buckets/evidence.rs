@@ -66,12 +66,16 @@ pub(crate) struct Evidence {
     pub is_former: bool,
     /// The zone of the federated site that wrote it (B33).
     pub site: Option<String>,
+    /// The start of that site's UID, which outlasts a change of its zone.
+    pub site_uid: Option<String>,
 }
 
 /// The evidence that another GarageCluster has for a key, or another site for a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Elsewhere {
     pub subject: Subject,
+    /// The ID that the object has now.
+    pub id: String,
     pub cluster: Name,
     /// The zone of that GarageCluster, if it is another site.
     pub site: Option<String>,
@@ -110,6 +114,7 @@ impl Evidence {
             tenancy: None,
             is_former: false,
             site: None,
+            site_uid: None,
         }
     }
 
@@ -178,6 +183,7 @@ impl Evidence {
                 Some(("revision", revision)) => evidence.revision = Some(revision.parse().ok()?),
                 Some(("previous", id)) => evidence.previous.push(id.to_owned()),
                 Some(("site", zone)) => evidence.site = Some(zone.to_owned()),
+                Some(("site-uid", uid)) => evidence.site_uid = Some(uid.to_owned()),
                 Some(("source", name)) => evidence.source = Some(name.to_owned()),
                 Some(_) => {}
             }
@@ -197,6 +203,7 @@ impl Evidence {
             .chain(self.previous.iter().map(|id| ("previous", id.clone())))
             .chain(self.source.iter().map(|name| ("source", name.clone())))
             .chain(self.site.iter().map(|zone| ("site", zone.clone())))
+            .chain(self.site_uid.iter().map(|uid| ("site-uid", uid.clone())))
             .chain(
                 self.tenancy
                     .iter()
@@ -331,8 +338,10 @@ impl Ledger {
 
     /// The evidence as this site writes it. An entry that names the site keeps doing so.
     pub(crate) fn signed(&self, evidence: &Evidence) -> Evidence {
-        let known = || self.latest(evidence.subject, &evidence.id)?.site.clone();
-        Evidence { site: self.site.mark().or_else(known), ..evidence.clone() }
+        let known =
+            || self.latest(evidence.subject, &evidence.id).map(|it| (it.site.clone(), it.site_uid.clone()));
+        let (site, site_uid) = self.site.mark().or_else(known).unwrap_or_default();
+        Evidence { site, site_uid, ..evidence.clone() }
     }
 
     /// Adds the newest entry.
@@ -363,7 +372,7 @@ impl Ledger {
         {
             let (subject, cluster, owner) =
                 (evidence.subject, Name::new(namespace, name), evidence.owner.clone());
-            let other = Elsewhere { subject, cluster, site, owner, token };
+            let other = Elsewhere { subject, id: evidence.id.clone(), cluster, site, owner, token };
             evidence.ids().for_each(|id| self.elsewhere.entry(id.clone()).or_default().push(other.clone()));
         }
     }

@@ -41,14 +41,15 @@ impl Site {
         self.is_federated
     }
 
-    /// What its entries say. Those of a site without a federation stay as they are.
-    pub(super) fn mark(&self) -> Option<String> {
-        self.is_federated.then(|| self.zone.clone())
+    /// The zone and the UID in its entries. Those of a site without a federation stay as they are.
+    pub(super) fn mark(&self) -> Option<(Option<String>, Option<String>)> {
+        self.is_federated.then(|| (Some(self.zone.clone()), Some(self.uid.clone())))
     }
 
     /// The zone of the site that wrote this evidence, if it is known to be another. An earlier release stored a UID at most.
     pub(super) fn other_author(&self, evidence: &Evidence) -> Option<String> {
-        if evidence.tenancy.as_ref().is_some_and(|it| it.cluster == self.uid) {
+        let mut uids = evidence.site_uid.iter().chain(evidence.tenancy.iter().map(|it| &it.cluster));
+        if uids.any(|uid| *uid == self.uid) {
             return None;
         }
         let by_uid = || self.others.get(&evidence.tenancy.as_ref()?.cluster);

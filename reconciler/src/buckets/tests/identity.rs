@@ -150,7 +150,8 @@ fn new_keys_of_one_name_take_turns() {
 fn on_site(zone: &str, lines: &[&str]) -> Ledger {
     let spec = json!({"zone": zone, "layoutManagement": {"siteRole": "Follower"}});
     let status = json!({"federation": {"others": [{"id": "c1", "zone": "east"}]}});
-    let site = Site::of(&from(json!({"metadata": {}, "spec": spec, "status": status})));
+    let site =
+        Site::of(&from(json!({"metadata": {"uid": format!("{zone:.2}")}, "spec": spec, "status": status})));
     Ledger::of_site(&cluster(), site, entries("garage/garage", lines))
 }
 
@@ -186,10 +187,30 @@ fn evidence_without_a_site_is_rewritten_by_each_site_that_declares_its_key() {
     assert_eq!(upkeep(ledger(&["key a/app K"])), (false, 0), "a site without a federation");
     assert_eq!(upkeep(on_site("east", &["key a/app K"])), (true, 1));
     assert_eq!(upkeep(on_site("south side", &["key a/app K site=east"])), (true, 0));
-    assert_eq!(on_site("south side", &[]).signed(&wanted).entry(&cluster()).value, "K site=south%20side");
+    assert_eq!(
+        on_site("south side", &[]).signed(&wanted).entry(&cluster()).value,
+        "K site=south%20side site-uid=so"
+    );
     for zone in ["east", "south side"] {
-        let both = on_site(zone, &["key a/app K site=east", "key a/app K site=south%20side"]);
+        let both = on_site(
+            zone,
+            &["key a/app K site=east site-uid=ea", "key a/app K site=south%20side site-uid=so"],
+        );
         assert_eq!(objection(&World::tenants(), &both, false), None);
         assert_eq!(upkeep(both), (false, 0));
+    }
+}
+
+#[test]
+fn a_site_keeps_its_evidence_when_its_zone_changes() {
+    let ledger = on_site("eastern", &["key a/app K site=east site-uid=ea"]);
+    assert!(ledger.has(Subject::Key, "K") && ledger.elsewhere("K").is_empty());
+}
+
+#[test]
+fn a_key_that_two_sites_share_ends_once_both_have_rotated_it() {
+    for (line, ends) in [("key a/app K site=east", false), ("key a/app L previous=K site=east", true)] {
+        let (key, ledger) = (key_k("a/app", json!({})), on_site("south", &[line]));
+        assert_eq!(adoption::check_retirement(&key, "K", &ledger, &World::tenants().0).is_ok(), ends);
     }
 }
