@@ -207,7 +207,7 @@ impl Rule {
             Self::V26 => "members on claims keep their volumes",
             Self::V27 => "a claim belongs to one member",
             Self::V28 => "the default group keeps its members",
-            Self::V30 => "a removal must leave a single site with enough nodes, zones and free space",
+            Self::V30 => "a removal must leave a site with enough nodes, zones and free space",
             Self::V31 => "a removal runs alone",
             Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
             Self::V33 => "proofs need one valid interval or schedule",

@@ -217,3 +217,34 @@ fn holder(cluster: &GarageCluster, node: &GarageNode) -> Option<fit::Holder> {
         disk: node.node_id().and_then(disk),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::json;
+
+    use super::*;
+    use crate::names::label::AUTO_NODE_SLOT;
+
+    #[test]
+    fn a_federated_site_can_drop_any_number_of_members_without_a_role() {
+        let cluster = json!({
+            "metadata": {"name": "store"}, "status": {"memberRemoval": {"acceptsRequests": true}},
+            "spec": {"storage": {"replicas": 3}, "layoutManagement": {"siteRole": "Follower"}},
+        });
+        for (roles, refusal) in [(1, None), (2, Some(Rule::V30)), (3, Some(Rule::V31))] {
+            let node = |ordinal: usize| {
+                let name = format!("store-storage-{ordinal}");
+                let node = json!({
+                    "metadata": {"name": name, "labels": {AUTO_NODE_SLOT: name}}, "spec": {"clusterRef": {"name": "store"}, "zone": "west"},
+                    "status": {"nodeId": format!("{:064}", ordinal + 1), "inLayout": ordinal < roles},
+                });
+                serde_json::from_value(node).unwrap()
+            };
+            let cluster = serde_json::from_value(cluster.clone()).unwrap();
+            let site = Fact::Known(Some(StoredSite { cluster, nodes: (0..3).map(node).collect() }));
+            let verdict = of_replicas(1, false, &Lookup { site, ..Lookup::default() });
+            assert_eq!(verdict.err().map(|it| it.rule), refusal, "{roles} members have a role");
+        }
+    }
+}

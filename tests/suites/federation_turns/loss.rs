@@ -149,6 +149,12 @@ async fn a_site_that_returns_after_all_gets_no_role(bed: Arc<Bed>) -> TestResult
 
     bed.network.set_node_link("east-1", true)?;
     says(old, READY, "SiteReplaced", "erase its disks").await?;
+    declare_key(old).await?;
+    let refused = async || {
+        let message = old.kubectl("get garagekey backup -o jsonpath={.status.conditions[*].message}").await?;
+        if message.contains("was declared lost") { Ok(()) } else { Err(message.into()) }
+    };
+    eventually("the site creates no key", refused).await?;
     stays_closed(old).await?;
     says(&new, READY, "Coordinated", "3 sites are connected").await?;
     assert!(south.wait_for("next").await?.contains("This site has the turn"));

@@ -248,7 +248,7 @@ impl Facts<'_> {
         if trackers().next().is_none() || trackers().any(|(_, it)| it.ack < version) {
             return Ok(Step::default());
         }
-        // Each node begins a pass over its tables when it learns of the last acknowledgement.
+        // The nodes begin a pass over their tables when they learn of the last acknowledgement.
         let since = *record.acknowledged_at.insert(since.filter(|since| *since <= now).unwrap_or(now));
         let workers = |id: NodeId| self.garage.workers.get(&id)?.as_ref().ok();
         // A node that is leaving in an older version may have the only copy of a write.
@@ -256,18 +256,22 @@ impl Facts<'_> {
             !record.lost_nodes.contains(id)
                 && self.core.layout.roles.get(id).is_none_or(|it| it.is_storage() || it.is_handing_over())
         };
-        let is_stuck = now.seconds_since(since) >= self.input.timings.findings
-            && trackers()
-                .map(|(id, _)| *id)
-                .chain(evaluate::storage_nodes(self.core))
-                .filter(may_store)
-                .all(|id| workers(id).is_some_and(|it| has_synced_all_it_can(it)));
+        let mut holders =
+            trackers().map(|(id, _)| *id).chain(evaluate::storage_nodes(self.core)).filter(may_store);
+        if let Some(id) = holders.find(|id| !workers(*id).is_some_and(|it| has_synced_all_it_can(it))) {
+            return Err(format!(
+                "node {} is still syncing its tables, as `garage worker list` shows there",
+                id.short()
+            ));
+        }
+        let is_stuck = now.seconds_since(since) >= self.input.timings.findings;
         Ok(Step { actions: Vec::new(), waiver: is_stuck.then_some(version) })
     }
 }
 
 /// Whether a node has synced every table of objects, and fails on those that all nodes keep. They need a majority of the old
-/// version too, which never returns if the lost site had half of its roles.
+/// version too, which never returns if the lost site had half of its roles. That failure also shows that the node has begun a pass
+/// since it started: before that, all workers are idle.
 fn has_synced_all_it_can(workers: &[Worker]) -> bool {
     let syncs = workers.iter().filter_map(|it| Some((it.name.strip_suffix(" sync")?, it)));
     let (full, sharded): (Vec<_>, Vec<_>) = syncs.partition(|(table, _)| FULL_TABLES.contains(table));

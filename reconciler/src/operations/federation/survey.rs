@@ -256,8 +256,11 @@ impl Survey {
             && self.record.sites().any(|other| other.id != site.id && other.zone == site.zone)
     }
 
-    /// F23: why this site is one that the federation has given up.
+    /// F23: why this site is one that the federation has given up. A site that has lost only a leaving member is not.
     pub(super) fn given_up(&self) -> Option<String> {
+        if self.has_storage(&self.record.own) {
+            return None;
+        }
         Some(format!(
             "node {} of this site was declared lost, and never gets a role again. Its old data could bring deleted objects back, so \
              delete this GarageCluster and erase its disks; see 'A site is lost' in the manual",

@@ -18,6 +18,7 @@ use crate::act::Kind;
 use crate::garage::Dialed;
 use crate::garage::ledger::Stored;
 use crate::observe::{GarageView, Layout, NodeState, OtherSites, Role};
+use crate::operations::gateways::tests::site::Site;
 use crate::testing::sim::pools::{NAME, NAMESPACE, World, id, now};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
@@ -700,4 +701,17 @@ fn a_removal_needs_proofs_of_the_other_sites_that_began_after_its_handover() {
             crate::operations::proof_input::for_proof(&case.world.kubernetes(), &site::Memory::default());
         assert_eq!(site.due.map(|it| it.since), is_due.then_some(after));
     }
+}
+
+#[test]
+fn a_gateway_beside_a_member_cannot_be_spared_if_the_majority_needs_one_of_the_two() {
+    let mut site = Site::serving(1);
+    let bars = |site: &mut Site, node: &str| {
+        site.world.edit(Kind::Pod, "site-a-gateway-0-0", |pod| pod["spec"]["nodeName"] = node.into());
+        spread::cannot_spare_a_pair(&site.observe())
+    };
+    assert!(bars(&mut site, "kn-1") && !bars(&mut site, "edge"));
+    let west = add_west(&mut site.world);
+    site.elsewhere.extend(&west.nodes);
+    assert!(!bars(&mut site, "kn-1"));
 }

@@ -67,6 +67,10 @@ fn a_lost_site_is_replaced_in_one_version_after_its_confirmation_even_without_re
 
 #[rstest]
 #[case::it_is_back(|case: &mut Case| case.up.extend([id(WEST)]), "is up")]
+#[case::it_is_back_after_staging(|case: &mut Case| {
+    case.up.insert(id(WEST));
+    case.world.layout.staged.push(StagedChange { id: id(WEST), role: None });
+}, "garage layout revert")]
 #[case::its_site_runs(|case: &mut Case| case.others[0].nodes.extend([id(NEW)]), "replace its disk there")]
 #[case::no_new_member(|case: &mut Case| case.up.clear(), "0 new ones")]
 #[case::one_is_not_named(|case: &mut Case| drop(case.world.layout.roles.insert(id(0xc2), role("west"))), "does not name")]
@@ -91,7 +95,8 @@ fn a_confirmation_has_no_effect_unless_the_site_is_lost_and_the_rest_is_whole(
     change(&mut case);
     case.others[0].layout_digest = reports::digest(&case.world.layout);
     let Decision { swap, ready, record, .. } = case.step();
-    assert!(swap.is_empty() && record.lost_nodes.is_empty() && ready.message.contains(words), "{ready:?}");
+    assert!(swap.is_empty() && ready.message.contains(words), "{ready:?}");
+    assert_eq!(record.lost_nodes.len(), case.world.layout.staged.len());
 }
 
 /// The old version drains. The lost node has acknowledged `ack`, and the tables that all nodes keep fail to sync.
@@ -122,7 +127,14 @@ fn new_workers(garage: &mut GarageView) -> &mut Vec<Worker> {
 #[case::still_copying(|it: &mut GarageView| new_workers(it)[0].queue_length = Some(3), false)]
 #[case::last_partition(|it: &mut GarageView| new_workers(it)[0].state = WorkerState::Busy, false)]
 #[case::not_observed(|it: &mut GarageView| new_workers(it).clear(), false)]
-#[case::settles_by_itself(|it: &mut GarageView| new_workers(it)[1].consecutive_errors = 0, false)]
+#[case::a_node_of_an_older_version_is_not_observed(|it: &mut GarageView| {
+    draining(it, 2);
+    let core = it.core.as_mut().unwrap();
+    let (trackers, state) = (core.history.trackers.as_mut().unwrap(), core.nodes[&id(NEW)].clone());
+    trackers.insert(id(0xc2), trackers[&id(NEW)].clone());
+    core.nodes.insert(id(0xc2), state);
+}, false)]
+#[case::restarted_or_settles_by_itself(|it: &mut GarageView| new_workers(it)[1].consecutive_errors = 0, false)]
 fn the_sync_is_waived_only_when_all_tables_of_objects_are_synced(
     #[case] answers: fn(&mut GarageView),
     #[case] is_waived: bool,
@@ -141,7 +153,44 @@ fn the_sync_is_waived_only_when_all_tables_of_objects_are_synced(
     (case.up, case.answers) = ([id(NEW)].into(), answers);
     assert_eq!(case.step().waiver, None);
     case.wait(30);
-    assert_eq!(case.step().waiver.is_some(), is_waived);
+    let Decision { waiver, ready, .. } = case.step();
+    assert_eq!(
+        (waiver.is_some(), ready.message.contains("is still syncing")),
+        (is_waived, !is_waived),
+        "{ready:?}"
+    );
+}
+
+#[test]
+fn a_version_that_the_lost_site_holds_up_does_not_delay_its_replacement() {
+    let mut case = rebuilt();
+    confirm(&mut case, &[WEST]);
+    case.world.layout.version = LayoutVersion(2);
+    case.answers = |it| draining(it, 2);
+    case.is_ledger_read = false;
+    let decision = case.step();
+    assert_eq!(applied(&decision), [(id(WEST), false), (id(NEW), true)], "{:?}", decision.ready);
+}
+
+#[test]
+fn the_annotation_alone_lets_the_version_settle_after_the_status_is_lost() {
+    let mut case = swapped();
+    case.edit(&json!({"status": {"federation": null}}));
+    case.answers = |it| draining(it, 1);
+    assert!(matches!(case.step().swap[..], [Action::SkipDeadNodes { .. }]));
+}
+
+#[test]
+fn a_gateway_that_dies_while_the_version_settles_can_be_named_too() {
+    let mut case = swapped();
+    case.world.layout.roles.insert(id(GATEWAY), Role { capacity: None, ..role("west") });
+    case.is_ledger_read = false;
+    case.answers = |it| draining(it, 1);
+    let decision = case.step();
+    assert!(decision.swap.is_empty() && decision.ready.message.contains("is down as well"), "{decision:?}");
+    confirm(&mut case, &[WEST, GATEWAY]);
+    let decision = case.step();
+    assert_eq!(applied(&decision), [(id(GATEWAY), false)], "{:?}", decision.ready);
 }
 
 #[test]
@@ -167,7 +216,11 @@ fn a_lost_site_that_returns_gets_neither_a_role_nor_a_vote() {
     old.entries = vec![Stored { token: "lost".to_owned(), created: now(), entry }];
     old.world.layout.roles.remove(&id(0x33));
     old.others[0].layout_digest = reports::digest(&old.world.layout);
-    assert_eq!((old.vote().ready.reason, old.changes_layout), (Reason::SiteReplaced, false));
+    assert_ne!(old.step().ready.reason, Reason::SiteReplaced, "its other members have roles");
+    old.world.layout.roles.retain(|node, _| *node == id(WEST));
+    old.others[0].layout_digest = reports::digest(&old.world.layout);
+    old.step();
+    assert_eq!((old.step().ready.reason, old.changes_layout), (Reason::SiteReplaced, false));
 }
 
 #[test]

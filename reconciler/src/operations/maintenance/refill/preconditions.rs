@@ -80,7 +80,7 @@ pub(super) fn check(
     let lost = BTreeSet::from([old]);
     counts(core, facts.factor, &lost)?;
     evaluate::gateways_are_up(core).map_err(|why| (Reason::WaitingForQuorum, why))?;
-    quorum(facts.garage, core, facts.factor, &lost)?;
+    quorum(facts.garage, core, &lost, if facts.factor == 2 { WITH_TWO } else { "" })?;
     // Only the replacement settles a version that the dead identity holds up.
     if let Some(why) = unsettled(core).filter(|_| !evaluate::is_held_up_by(core, old)) {
         return Err((Reason::WaitingForLayout, why));
@@ -269,12 +269,12 @@ pub(super) fn counts(core: &Core, factor: usize, lost: &BTreeSet<NodeId>) -> Res
     Ok(())
 }
 
-/// Every living storage node sees every other, and every partition has its quorum in each of their views.
+/// Every living storage node sees every other, and every partition has its quorum in each of their views. `way` ends the message if not.
 pub(super) fn quorum(
     garage: &GarageView,
     core: &Core,
-    factor: usize,
     lost: &BTreeSet<NodeId>,
+    way: &str,
 ) -> Result<(), Waits> {
     let living: BTreeSet<NodeId> = evaluate::storage_nodes(core).filter(|id| !lost.contains(id)).collect();
     let lacks = |what: String| Err((Reason::WaitingForQuorum, what));
@@ -291,7 +291,6 @@ pub(super) fn quorum(
         .chain([&core.health])
         .find(|health| health.partitions == 0 || health.partitions_quorum != health.partitions);
     short.map_or(Ok(()), |health| {
-        let way = if factor == 2 { WITH_TWO } else { "" };
         lacks(format!(
             "only {} of {} partitions have their quorum{way}",
             health.partitions_quorum, health.partitions

@@ -24,7 +24,7 @@ pub(crate) fn check(
             format!("gateway {id} is down too; start it, or name it if it is lost"),
         ));
     }
-    preconditions::quorum(garage, core, factor, lost)?;
+    preconditions::quorum(garage, core, lost, ", and a site cannot be replaced without one")?;
     // Only the replacement settles a version that the lost nodes hold up.
     let is_held_up = core
         .history

@@ -111,6 +111,30 @@ fn two_requests_at_once_remove_no_member() {
     assert_eq!((reason(&outcome), outcome.under_way()), (Some(Reason::Refused), None));
 }
 
+#[rstest]
+#[case::empty(Some(0), None, true)]
+#[case::has_blocks(Some(5), None, false)]
+#[case::not_observed(None, None, false)]
+#[case::on_record(Some(0), Some("member"), false)]
+fn a_federated_member_without_a_role_needs_no_proof_only_if_it_never_had_one(
+    #[case] queue: Option<u64>,
+    #[case] kind: Option<&str>,
+    #[case] is_unused: bool,
+) {
+    let mut world = four();
+    reconcile(&mut world);
+    let identity = world.disks["kn-4"].id;
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["spec"]["layoutManagement"]["siteRole"] = "Follower".into();
+    });
+    world.layout.roles.remove(&identity);
+    world.queues = queue.map(|queue| (identity, queue)).into_iter().collect();
+    world.ledger.retain(|it| Some(it.entry.kind.as_str()) == kind);
+    drain(&mut world, FOURTH, "true");
+    let current = reconcile(&mut world).record.unwrap().current.unwrap();
+    assert_eq!(current.node_id.is_none(), is_unused);
+}
+
 /// The fourth member has lost its role, and its removal is in this phase.
 fn without_its_role(phase: &str) -> World {
     let mut world = four();
