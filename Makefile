@@ -227,7 +227,7 @@ soak-gateways:
 	tests/suite.sh gateways
 
 soak-kubelets:
-	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet
+	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet_stateful_set kubelet
 	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
 
 soak-compatibility:

@@ -386,21 +386,27 @@ pub enum Command {
     /// Diagnosis.
     #[command(flatten)]
     Diagnose(crate::diagnose::Command),
-    /// Check a migration from garage-operator, print its steps, and confirm the result
+    /// Check a migration from garage-operator or from a StatefulSet, print its steps, and confirm the result
     ///
     /// Reads all namespaces and changes nothing. Run it before you install the operator, and again afterwards. Exit codes: 0 nothing
     /// forbids the migration; 3 do not migrate yet; 5 nothing to migrate.
     #[command(after_help = "Examples:
   kubectl holdfast migrate
   kubectl holdfast migrate --verify
-  kubectl holdfast migrate --back")]
+  kubectl holdfast migrate --back
+
+  # From Garage's Helm chart, or another StatefulSet
+  kubectl holdfast migrate -n garage --statefulset garage")]
     Migrate {
-        /// Check the way back to garage-operator instead
+        /// Check the way back instead
         #[arg(long)]
         back: bool,
         /// Exit with code 3 unless the migration is complete
         #[arg(long)]
         verify: bool,
+        /// The StatefulSet to move.
+        #[command(flatten)]
+        from: crate::migrate::stateful_set::Arguments,
         /// Where the operator is.
         #[command(flatten)]
         operator: Operator,

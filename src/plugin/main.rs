@@ -233,9 +233,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             Box::pin(backend::claims::replace(&api, &of.site(&api).await?, of.member(), &options)).await
         }
         Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,
-        Command::Migrate { back, verify, operator } => {
+        Command::Migrate { back, verify, from, operator } => {
             let direction = if back { migrate::Direction::Back } else { migrate::Direction::Here };
-            Box::pin(migrate::run(&api, target, direction, verify, operator.lease)).await
+            Box::pin(migrate::run(&api, target, &from, direction, verify, operator.lease)).await
         }
         Command::Diagnose(command) => Box::pin(diagnose::run(&api, target, command)).await,
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),

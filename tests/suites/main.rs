@@ -99,6 +99,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("soak", soak::suite()),
         ("unverified_hold", unverified_hold::suite()),
         ("buckets_benchmark", buckets::benchmark()),
+        ("kubelet_stateful_set", kubelet_migrate::stateful_set::suite()),
         ("kubelet_migrate_federated", kubelet_migrate::federated::suite()),
         ("catch_up", catch_up::suite()),
         ("catch_up_withheld", catch_up::withheld()),

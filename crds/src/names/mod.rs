@@ -175,6 +175,8 @@ pub mod annotation {
             ACKNOWLEDGE_LOST_SOURCE = "acknowledge-lost-source";
             /// `"true"`: requests a successor for this member.
             CYCLE = "cycle";
+            /// `IDENTITY/UID`: the member takes over this identity from another StatefulSet, on the metadata claim with this UID.
+            MOVED_IN = "moved-in";
             /// Another operator's work on this node is suspended.
             OPERATOR_SUSPENDED = "operator-suspended";
         }

@@ -348,6 +348,12 @@ impl GarageNode {
         }
     }
 
+    /// The identity in the annotation `moved-in`, and the UID of the metadata claim that has it.
+    pub fn moved_in(&self) -> Option<(NodeId, &str)> {
+        let (id, uid) = self.annotation(annotation::node::MOVED_IN)?.trim().split_once('/')?;
+        Some((id.parse().ok()?, uid))
+    }
+
     /// The Node on which its recorded identity last ran.
     pub fn identity_node(&self) -> Option<&str> {
         self.status.as_ref().and_then(|status| status.identity_node.as_deref()).or_else(|| self.last_node())

@@ -74,6 +74,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "`true`",
         "GarageNode. Requests a successor for a member of the default group, as `replace-disk-request` with `add-first` does. Removing it cancels that until the member is stopped.",
     ),
+    (
+        node::MOVED_IN,
+        "`IDENTITY/UID`",
+        "GarageNode. Written by `kubectl holdfast migrate --statefulset`: the member takes over this identity from a Pod of another StatefulSet. It has no effect unless its metadata claim has this UID.",
+    ),
     (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
     (
         node::OPERATOR_SUSPENDED,

@@ -80,8 +80,13 @@ pub(super) async fn choose(
 
 /// The kubectl command that runs Garage in a Pod. Garage's arguments follow, and no shell reads them.
 pub(super) fn command(target: &Target, namespace: &str, pod: &str) -> Command {
+    exec(target, namespace, pod, GARAGE)
+}
+
+/// The same for a container of any name.
+pub fn exec(target: &Target, namespace: &str, pod: &str, container: &str) -> Command {
     let mut kubectl = Command::new("kubectl");
-    kubectl.args(["exec", "--stdin", "--namespace", namespace, "--container", GARAGE]);
+    kubectl.args(["exec", "--stdin", "--namespace", namespace, "--container", container]);
     if let Some(context) = &target.context {
         kubectl.arg("--context").arg(context);
     }

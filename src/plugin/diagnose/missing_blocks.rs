@@ -42,8 +42,10 @@ enum Output {
 pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
     let (site, chosen) =
         garage::choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
-    let call =
-        async |call: Call| json_api(garage::command(target, api.namespace(), &chosen.pod), &call).await;
+    let call = async |call: Call| {
+        json_api(garage::command(target, api.namespace(), &chosen.pod), call.endpoint(), &call.payload())
+            .await
+    };
     let mut report = Box::pin(collect(call, arguments.limit)).await.map_err(|why| {
         Failure::error(format!(
             "{} could not be asked: {why}. To ask another member, use --member",
@@ -71,8 +73,12 @@ pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Resul
 }
 
 /// Makes one call with a command that runs Garage, and returns the response.
-async fn json_api(mut garage: Command, call: &Call) -> Result<Vec<u8>, String> {
-    garage.args(["json-api", call.endpoint(), &call.payload().to_string()]).stdin(Stdio::null());
+pub async fn json_api(
+    mut garage: Command,
+    endpoint: &str,
+    payload: &serde_json::Value,
+) -> Result<Vec<u8>, String> {
+    garage.args(["json-api", endpoint, &payload.to_string()]).stdin(Stdio::null());
     let output = tokio::process::Command::from(garage).kill_on_drop(true).output();
     match tokio::time::timeout(DEADLINE, output).await {
         Ok(Ok(output)) if output.status.success() => Ok(output.stdout),
@@ -101,7 +107,8 @@ mod tests {
     async fn answer(script: &str) -> Result<Vec<u8>, String> {
         let mut shell = Command::new("sh");
         shell.args(["-c", script, "garage"]);
-        json_api(shell, &Call::Object { bucket_id: "b".to_owned(), key: "$(a) '\0".to_owned() }).await
+        let call = Call::Object { bucket_id: "b".to_owned(), key: "$(a) '\0".to_owned() };
+        json_api(shell, call.endpoint(), &call.payload()).await
     }
 
     #[tokio::test]

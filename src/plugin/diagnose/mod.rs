@@ -11,6 +11,8 @@ pub mod restart;
 
 use clap::Subcommand;
 
+pub use self::garage::exec;
+pub use self::missing_blocks::json_api;
 use crate::Failure;
 use crate::cli::Target;
 use crate::cluster::Cluster;

@@ -34,14 +34,14 @@ fn is_kept(crd: &Value) -> bool {
 pub struct GitOps {
     pub name: &'static str,
     /// The annotation that exempts an object from pruning.
-    protection: (&'static str, &'static str),
+    pub protection: (&'static str, &'static str),
 }
 
 const FLUX: GitOps = GitOps { name: "Flux", protection: ("kustomize.toolkit.fluxcd.io/prune", "disabled") };
 const ARGO: GitOps =
     GitOps { name: "Argo CD", protection: ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false") };
 
-/// One Deployment of either operator, with whatever installed it.
+/// One Deployment of either operator, or a StatefulSet that runs Garage, with whatever installed it.
 pub struct Installation<'a> {
     inventory: &'a Inventory,
     product: &'static str,
@@ -171,13 +171,8 @@ impl<'a> Installation<'a> {
                 word(release),
                 title(other)
             ),
-            (Some(own), None) => {
-                // Flux stores a release beside its HelmRelease.
-                let storage = label_of(deployment, "helm.toolkit.fluxcd.io/namespace").unwrap_or(own.0);
-                let records = words(records(self.inventory, (storage, own.1)).map(name));
-                if !records.is_empty() {
-                    commands.push(format!("{} delete secret {records}", tools.kubectl_in(storage)));
-                }
+            (Some(_), None) => {
+                commands.extend(self.delete_records(tools));
                 format!(
                     "Remove {product} and Helm's records of it. Never run helm uninstall: its release may contain the CRDs."
                 )
@@ -201,6 +196,15 @@ impl<'a> Installation<'a> {
             step(&format!("Remove {product} from Git. Keep it suspended in {tool} until then."), Vec::new())
         });
         self.protect(tools).into_iter().chain([step(&what, commands)]).chain(git).collect()
+    }
+
+    /// The command after which Helm no longer knows the release, and so can delete nothing of it.
+    pub fn delete_records(&self, tools: &Tools) -> Option<String> {
+        let (place, own) = self.release?;
+        // Flux stores a release beside its HelmRelease.
+        let storage = label_of(self.deployment, "helm.toolkit.fluxcd.io/namespace").unwrap_or(place);
+        let records = words(records(self.inventory, (storage, own)).map(name));
+        (!records.is_empty()).then(|| format!("{} delete secret {records}", tools.kubectl_in(storage)))
     }
 
     /// Selects the operator's other objects, if its labels are its own.

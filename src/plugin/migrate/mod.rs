@@ -7,6 +7,7 @@ mod image;
 mod installation;
 mod inventory;
 mod network;
+pub mod stateful_set;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -46,21 +47,29 @@ pub enum Direction {
 pub async fn run(
     api: &Cluster,
     target: &Target,
+    from: &stateful_set::Arguments,
     direction: Direction,
     verify: bool,
     lease: Option<LeaseName>,
 ) -> Result<(), Failure> {
+    if let Some(name) = &from.stateful_set {
+        return Box::pin(stateful_set::run(api, target, name, from, direction, verify)).await;
+    }
     if target.namespace.is_some() {
         return Err(Failure::with(
             code::USAGE,
-            "migrate checks all namespaces, because all sites share the CRDs and move together; leave out -n",
+            "migrate checks all namespaces, because all sites share the CRDs and move together; leave out -n, or name a \
+             StatefulSet with --statefulset",
         ));
     }
     let mut inventory = Inventory::read(api).await?;
     let has_no_site =
         inventory.cluster_crd().is_none() || inventory.has_usable_crd() && inventory.clusters.is_empty();
     if has_no_site && inventory.previous.is_empty() && inventory.webhooks.is_empty() {
-        return Err(Failure::with(code::NOTHING, "found neither garage-operator nor a GarageCluster"));
+        return Err(Failure::with(
+            code::NOTHING,
+            "found neither garage-operator nor a GarageCluster; for a Garage that a StatefulSet runs, use --statefulset",
+        ));
     }
     let has_sites = inventory.has_usable_crd() && !inventory.clusters.is_empty();
     if direction == Direction::Here && inventory.is_switched() && has_sites {
@@ -78,6 +87,11 @@ pub async fn run(
         Direction::Back => back::report(&inventory, &Tools::new(target)),
     };
     print(&text)?;
+    conclude(verdict, verify)
+}
+
+/// The exit code of a report.
+fn conclude(verdict: Verdict, verify: bool) -> Result<(), Failure> {
     match verdict {
         Verdict::Blocked => {
             Err(Failure::with(code::ACT, "resolve the blockers, then run this command again"))

@@ -70,8 +70,12 @@ impl Tools {
         format!("helm{}", self.helm)
     }
 
+    pub fn plugin(&self, arguments: &str) -> String {
+        format!("kubectl holdfast{} {arguments}", self.kubectl)
+    }
+
     pub fn confirm(&self, flags: &str) -> Instruction {
-        step("Confirm the result.", vec![format!("kubectl holdfast{} migrate {flags}", self.kubectl)])
+        step("Confirm the result.", vec![self.plugin(&format!("migrate {flags}"))])
     }
 }
 

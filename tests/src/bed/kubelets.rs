@@ -26,7 +26,7 @@ const SUPERVISED: &str = "HOLDFAST_CGROUPS";
 /// `required`: a machine that cannot run the suite fails it.
 const REQUIRED: &str = "HOLDFAST_KUBELET";
 /// The image that the plugin falls back to.
-pub(super) const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
+pub const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
 /// A boot includes the import of all images, on a machine that runs other suites too.
 const BOOT: Duration = Duration::from_secs(600);
 /// Disk images are sparse: only what is written takes memory.

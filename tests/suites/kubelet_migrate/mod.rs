@@ -7,6 +7,7 @@ mod diagnose;
 pub mod federated;
 mod gateways;
 mod previous;
+pub mod stateful_set;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -57,6 +58,7 @@ pub fn suite() -> Suite {
         test!(Ci, a_block_that_no_member_has_is_listed_with_its_object),
         test!(Ci, a_report_has_the_site_and_its_logs_and_no_secret),
         test!(Ci, a_migrated_site_is_deleted_and_keeps_its_claims),
+        test!(Ci, stateful_set::the_only_member_of_a_helm_release_moves_in),
     ])
 }
 
@@ -350,5 +352,6 @@ async fn a_migrated_site_is_deleted_and_keeps_its_claims(_: Arc<Bed>) -> TestRes
     .await?;
     let claims = admin.kubectl("get pvc -o jsonpath={.items[*].metadata.finalizers[*]}").await?;
     assert_eq!(claims, ["kubernetes.io/pvc-protection"; 6].join(" "));
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

@@ -17,10 +17,10 @@ use serde_json::{Map, Value, json};
 use super::{released, switch, users, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::desired::model::{OnClaims, Site};
-use crate::site::members::identity;
 use crate::site::members::member::{self, Member, Process, Profile, Recorded, Roster};
 use crate::site::members::record::Record;
 use crate::site::members::startup::{self, NotRunning, waits};
+use crate::site::members::{identity, moved_in};
 use crate::site::problem::Problem;
 use crate::site::recovery;
 use crate::site::recovery::Lineage;
@@ -175,7 +175,9 @@ fn known(
         .record
         .filter(|record| record.in_layout())
         .and_then(|record| record.node_id().filter(|id| record.was_observed() || is_here(id)));
-    let records = [("spec.nodeId", declared), ("status.nodeId", observed)];
+    let moved_in = moved_in::expected(&input.observation.kubernetes, spec.name());
+    let records =
+        [("spec.nodeId", declared), ("status.nodeId", observed), ("the annotation moved-in", moved_in)];
     let mut all: Vec<_> = records.into_iter().filter_map(|(what, id)| Some((what, id?))).collect();
     if all.is_empty() {
         let zone = member.role.as_ref().ok().map(|role| role.zone.as_str());

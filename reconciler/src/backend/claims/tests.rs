@@ -6,6 +6,7 @@ mod eviction;
 mod existing;
 mod group;
 mod guards;
+mod moved_in;
 mod places;
 mod protection;
 mod rebuild;

@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 
 use super::switch;
 use crate::observe::KubernetesView;
-use crate::site::members::removed;
+use crate::site::members::{moved_in, removed};
 use crate::site::pods;
 
 /// The key in [`KubernetesView::refused_pods`] for a member whose claim is in use.
@@ -52,7 +52,9 @@ pub(crate) fn find(view: &KubernetesView, all: Result<&[Pod], &String>) -> BTree
         };
         let may_run = |pod: &&Pod| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            pods::node_name(pod).is_some() && !matches!(phase, Some("Succeeded" | "Failed"))
+            // N175: a Pod that waits for a Node would run the same identity.
+            (pods::node_name(pod).is_some() || moved_in::expected(view, name).is_some())
+                && !matches!(phase, Some("Succeeded" | "Failed"))
         };
         all.iter().filter(may_run).filter(|pod| pods::garage_node(pod) != Some(name)).find_map(|pod| {
             let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());

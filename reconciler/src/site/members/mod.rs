@@ -5,6 +5,7 @@ pub mod identity;
 pub(crate) mod keys;
 pub(crate) mod last_run;
 pub(crate) mod member;
+pub(crate) mod moved_in;
 pub(crate) mod obstacle;
 pub mod record;
 pub(crate) mod removed;

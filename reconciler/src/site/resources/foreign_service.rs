@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
+use crate::site::members::moved_in;
 use crate::site::problem::{Condition, Problem};
 use crate::site::recovery;
 use crate::site::render::labels;
@@ -70,17 +71,27 @@ pub(crate) fn find(view: &KubernetesView, services: &[Service], pods: &[Pod]) ->
 
 /// Why a new site starts no member.
 pub(crate) fn pause(view: &KubernetesView) -> Option<Problem> {
-    let why = view.refused_pods.get(KEY).filter(|_| is_new(view))?;
+    let why = view.refused_pods.get(KEY).filter(|_| is_new(view) && !moved_in::is_whole_site(view))?;
     let message = format!(
         "this site starts no Pod, because {why}. The clients of another Garage could reach an empty one. Create the site under \
-         another name or in another namespace, or remove that Service"
+         another name or in another namespace, or remove that Service. To take that Garage over, use `kubectl holdfast migrate \
+         --statefulset`"
     );
     Some(Problem::new(PoolsReason::ConfigurationInvalid, message))
 }
 
+/// N175: whether the site still shares the Services of the StatefulSet that its members come from.
+pub(crate) fn is_shared(view: &KubernetesView) -> bool {
+    view.refused_pods.contains_key(KEY) && moved_in::is_whole_site(view)
+}
+
 /// A site that has members keeps running.
 pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
-    if let Some(why) = view.refused_pods.get(KEY).filter(|_| !is_new(view)) {
+    if is_shared(view) {
+        condition
+            .message
+            .push_str("; the site uses the Services of another StatefulSet until its move is complete");
+    } else if let Some(why) = view.refused_pods.get(KEY).filter(|_| !is_new(view)) {
         let _ = write!(
             condition.message,
             "; {why}, so its clients may reach another Garage or a member that cannot serve them: remove or rename it"

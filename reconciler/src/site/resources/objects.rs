@@ -7,9 +7,9 @@ use holdfast_crds::reports::conditions::PoolsReason;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
-use super::clients;
 use super::owners::{self, is_ours, stripped};
 use super::secrets::{Ready, shared_config};
+use super::{clients, foreign_service};
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::container_port;
@@ -28,7 +28,10 @@ pub(crate) fn plan_shared(
     problems: &mut Vec<Problem>,
 ) -> BTreeSet<String> {
     for wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
-        actions.extend(service(&site.id, wanted, kubernetes, problems));
+        if kubernetes.services.contains_key(&wanted.target().name) || !foreign_service::is_shared(kubernetes)
+        {
+            actions.extend(service(&site.id, wanted, kubernetes, problems));
+        }
     }
     let shared = shared_config(site, ready);
     create_config(&shared, kubernetes, actions);

@@ -18,6 +18,7 @@ use crate::observe::{KubernetesView, Observation};
 use crate::site::desired::model::Site;
 use crate::site::members::disk_check::report;
 use crate::site::members::member::{Member, Roster};
+use crate::site::members::moved_in;
 use crate::site::problem::{Condition, Problem};
 use crate::site::render::disk_check::{self, AUTHORITIES, list_name};
 use crate::site::render::labels;
@@ -73,6 +74,8 @@ fn wanted(site: &Site, members: &Roster<'_>, observation: &Observation) -> List 
     list.namespace.clone_from(&site.id.namespace);
     list.retired = recovery::retired(view);
     list.allowed = view.cluster.allowed_starts();
+    let names = members.all.keys().filter_map(|name| name.garage_node());
+    list.residents.extend(names.filter_map(|name| moved_in::expected(view, name)));
     for member in members.all.values() {
         let Some((pod, id)) = member.pod.zip(member.identity()) else { continue };
         if !pod.spec.as_ref().is_some_and(|spec| disk_check::is_for(spec, &site.id)) {

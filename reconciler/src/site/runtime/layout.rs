@@ -16,7 +16,7 @@ use crate::observe::{Core, Role, StagedChange, evaluate};
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;
 use crate::site::members::member::{Member, Roster};
-use crate::site::members::removed;
+use crate::site::members::{moved_in, removed};
 use crate::site::problem::Problem;
 use crate::site::{Input, recovery};
 
@@ -118,6 +118,10 @@ pub(crate) fn plan(
         return;
     }
     let ours = of_members(members, input, core, problems);
+    let runs = |id: NodeId| ours.iter().any(|(_, change)| change.id == id);
+    if let Some(problem) = moved_in::holds_layout(&site.id, &input.observation.kubernetes, core, runs) {
+        return problems.push(problem);
+    }
     let external = &input.observation.garage.other_sites.roles;
     let wanted = || ours.iter().map(|(_, change)| change).chain(external);
     let mut due: Vec<&StagedChange> = wanted()

@@ -1,0 +1,235 @@
+//! Decides what forbids the move, and what it is waiting for. Pure.
+
+use holdfast_crds::lint::{self, Offline, Severity};
+use holdfast_crds::names::annotation::node::MOVED_IN;
+use holdfast_crds::text::version::Version;
+use serde_json::{Value, json};
+
+use super::config::{Config, set};
+use super::members::Member;
+use super::workload::{Kind, SECRETS, Source, Workload, value};
+use super::{manifests, services};
+use crate::migrate::checks::Findings;
+use crate::migrate::inventory::{Inventory, is_deleted, items, name, text, title};
+use crate::migrate::{image, network};
+
+/// Garage 1 has neither the command nor the API that the move needs.
+pub fn version(workload: &Workload<'_>, config: Option<&Config>) -> Result<(), String> {
+    let running = workload.facts.answers.values().flatten().find_map(|it| Version::parse(&it.version));
+    let version = running.or_else(|| Version::of_image(text(&workload.garage["image"])));
+    let lacks_command =
+        workload.facts.answers.values().any(|it| it.as_ref().is_err_and(|why| why.contains("'json-api'")));
+    match version {
+        Some(version) if version.is_from(2, 0) && !version.is_tested() => {
+            Err(format!("it runs Garage {version}, which this operator does not know"))
+        }
+        Some(version) if version.is_tested() => Ok(()),
+        None if !lacks_command && config.is_none_or(|it| it.get("replication_mode").is_null()) => Ok(()),
+        _ => Err(
+            "it runs Garage 1 or an older one; upgrade it to Garage 2 first, as Garage's manual describes"
+                .to_owned(),
+        ),
+    }
+}
+
+/// A secret of which the site has no copy yet.
+pub struct Uncopied<'a> {
+    pub kind: &'static Kind,
+    pub source: Source<'a>,
+}
+
+/// Names the copy of each secret in the spec, and returns those that are missing.
+pub fn secrets<'a>(
+    workload: &Workload<'a>,
+    config: &'a Config,
+    spec: &mut Value,
+    found: &mut Findings,
+) -> Vec<Uncopied<'a>> {
+    let (facts, mut missing) = (workload.facts, Vec::new());
+    for kind in &SECRETS {
+        let source = workload.secret(kind, config).map_err(|why| found.blockers.push(why));
+        let (Ok(Some(source)), copy) = (source, kind.copy(&facts.site)) else { continue };
+        set(spec, kind.field, json!({"name": copy, "key": kind.key}));
+        let trimmed = |source: &Source<'_>| value(facts, source).map(|it| it.trim().to_owned());
+        if facts.get("Secret", &copy).is_none() {
+            missing.push(Uncopied { kind, source });
+        } else if trimmed(&source) != trimmed(&Source::Entry("Secret", &copy, kind.key)) {
+            found.blockers.push(format!(
+                "the entry {} of Secret {copy} is not what Garage runs with; delete that Secret",
+                kind.key
+            ));
+        }
+    }
+    missing
+}
+
+/// What would lose a claim, or start a member differently from its old Pod.
+pub fn objects(workload: &Workload<'_>, config: &Config, members: &[Member<'_>], found: &mut Findings) {
+    let (facts, spec, mut blockers) = (workload.facts, &workload.set["spec"], Vec::new());
+    for when in ["whenScaled", "whenDeleted"]
+        .into_iter()
+        .filter(|it| spec["persistentVolumeClaimRetentionPolicy"][it] == "Delete")
+    {
+        blockers.push(format!("persistentVolumeClaimRetentionPolicy.{when} is Delete, so the move would delete the claims; set it to Retain"));
+    }
+    if spec["ordinals"]["start"].as_u64() > Some(0) {
+        blockers.push(
+            "its ordinals do not start at 0, which this command needs; write the GarageNodes yourself"
+                .to_owned(),
+        );
+    }
+    if facts.inventory.previous_runs() {
+        blockers.push(
+            "garage-operator runs, and would act on the manifests; run `kubectl holdfast migrate` first"
+                .to_owned(),
+        );
+    }
+    let is_manual = |cluster: &Value| cluster["spec"]["storage"]["layoutPolicy"] == "Manual";
+    let is_other = |node: &&Value| members.iter().all(|it| it.node != Some(*node));
+    let other = facts.garage_nodes().find(is_other).or_else(|| facts.cluster().filter(|it| !is_manual(it)));
+    blockers.extend(other.map(|it| {
+        format!(
+            "{} is not part of this move; correct or delete it, or choose another name with --name",
+            title(it)
+        )
+    }));
+    for member in members {
+        for claim in &member.claims {
+            let why = match facts.get("PersistentVolumeClaim", claim) {
+                None => "does not exist; restore it",
+                Some(it) if is_deleted(it) => {
+                    "is being deleted, and goes when its Pod ends; set its volume to Retain, and create the claim again"
+                }
+                Some(it) if items(&it["metadata"]["ownerReferences"]).next().is_some() => {
+                    "has an owner, and would be deleted with it; remove its ownerReferences"
+                }
+                Some(_) => continue,
+            };
+            blockers.push(format!("claim {claim} {why}"));
+        }
+        blockers.extend(of_member(workload, config, member));
+    }
+    found.blockers.extend(blockers);
+}
+
+fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> Option<String> {
+    let (pod, node) = (member.old_name(), member.node_name());
+    let revision = &workload.set["status"]["updateRevision"];
+    if member.claims[0] == member.claims[1] {
+        return Some(format!(
+            "Pod {pod} has its metadata and its data in one directory; a member needs a claim for each"
+        ));
+    }
+    if member.old.is_some_and(|it| it["metadata"]["labels"]["controller-revision-hash"] != *revision) {
+        return Some(format!(
+            "Pod {pod} does not run the current template of the StatefulSet; finish or revert that rollout"
+        ));
+    }
+    let answer = member.answer().ok();
+    if answer.is_some_and(|it| !it.engine.to_ascii_lowercase().contains(config.engine())) {
+        return Some(format!(
+            "the node of Pod {pod} runs another db_engine than garage.toml has now; revert that change"
+        ));
+    }
+    let declared = member.node?;
+    let apply = "delete it, and apply the manifests that this command prints";
+    if declared["spec"]["storage"]["data"]["existingClaim"] != *member.claims[1] {
+        return Some(format!(
+            "GarageNode {node} does not have claim {} as its data volume; {apply}",
+            member.claims[1]
+        ));
+    }
+    let Some((id, _)) = member.declared().filter(|(_, uid)| uid == member.claim_uid()) else {
+        return Some(format!("GarageNode {node} has no annotation {MOVED_IN} for its claim; {apply}"));
+    };
+    if let Some(answer) = answer.filter(|it| it.id != id) {
+        return Some(format!(
+            "GarageNode {node} expects the identity {}, but its claim has {}; {apply}",
+            id.short(),
+            answer.id.short()
+        ));
+    }
+    let role = member.role()?;
+    let capacity =
+        serde_json::from_value::<holdfast_crds::text::units::Quantity>(declared["spec"]["capacity"].clone());
+    (declared["spec"]["zone"] != *role.zone || capacity.ok().and_then(|it| it.bytes().ok()) != role.capacity)
+        .then(|| format!("GarageNode {node} has another zone or capacity than its role, which would move data; apply the manifests that this command prints"))
+}
+
+/// Checks the layout against the members. Returns what passes by itself, or once a node is back.
+pub fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findings) -> Vec<String> {
+    let mut waits: Vec<String> = members.iter().filter_map(|it| it.answer().err()).collect();
+    let Some(newest) = workload.facts.garage() else { return waits };
+    let layout = &newest.layout;
+    for member in members.iter().filter(|it| it.id().is_some()) {
+        let why = match member.role() {
+            None => "has no role; assign it one, or lower the replicas",
+            Some(role) if role.capacity.is_none() => {
+                "is a gateway; remove its role and its Pod, and add gateways after the move"
+            }
+            Some(_) => continue,
+        };
+        found.blockers.push(format!("the node of Pod {} {why}", member.old_name()));
+    }
+    if members.iter().all(|it| it.id().is_some()) {
+        let outside = layout.roles.iter().filter(|role| members.iter().all(|it| it.id() != Some(role.id)));
+        found.blockers.extend(outside.map(|role| {
+            let next = if newest.sees(role.id) {
+                "runs outside of the StatefulSet, and this command moves only a whole Garage; remove its role first"
+            } else {
+                "is down; raise the replicas again if it was one of the Pods, or else remove its role"
+            };
+            format!("node {} of the layout {next}", role.id.short())
+        }));
+    }
+    if !layout.staged_role_changes.is_empty() || layout.staged_parameters.is_some() {
+        waits.push("the layout has staged changes; apply or revert them".to_owned());
+    }
+    let answers = || members.iter().filter_map(|it| Some((it, it.answer().ok()?)));
+    if answers().any(|(_, it)| it.is_draining || it.layout.version != layout.version) {
+        waits.push(format!(
+            "layout version {} has not settled; wait until `garage layout history` shows no draining version",
+            layout.version
+        ));
+    }
+    let unseen =
+        answers().find_map(|(viewer, view)| Some((viewer, answers().find(|(_, it)| !view.sees(it.id))?.0)));
+    let pod = |member: &Member<'_>| member.pod().map(name).unwrap_or_default().to_owned();
+    waits.extend(
+        unseen.map(|(viewer, other)| format!("Pod {} is not connected to Pod {}", pod(viewer), pod(other))),
+    );
+    let unserved = answers().filter(|(it, _)| it.old.is_none() && !it.serves());
+    waits.extend(
+        unserved
+            .map(|(it, _)| format!("the operator does not send clients to member {} yet", it.node_name())),
+    );
+    waits
+}
+
+/// What admission would refuse.
+pub fn manifests(text: &str, found: &mut Findings) {
+    let errors = lint::lint("manifests", text, &Offline)
+        .findings
+        .into_iter()
+        .filter(|it| it.severity == Severity::Error);
+    found.blockers.extend(errors.map(|it| format!("{} would be refused: {}", it.object, it.message)));
+}
+
+/// The inventory as it would be with a member in the place of each old Pod.
+pub fn as_moved(workload: &Workload<'_>, config: &Config) -> Inventory {
+    let (mut inventory, labels) = (workload.facts.inventory.clone(), services::member_labels(workload));
+    let ports: Value =
+        config.ports().map(|(name, number)| json!({"name": name, "containerPort": number})).collect();
+    inventory.pods.extend(workload.facts.old_pods().map(|pod| {
+        let metadata = json!({"name": name(pod), "namespace": workload.facts.namespace, "labels": labels});
+        json!({"metadata": metadata, "spec": {"nodeName": pod["spec"]["nodeName"], "containers": [{"name": "garage", "ports": ports}]}})
+    }));
+    inventory
+}
+
+/// N102: what the members need and the old Pods did not.
+pub fn needs(workload: &Workload<'_>, config: &Config, spec: &Value, found: &mut Findings) {
+    let (inventory, cluster) = (as_moved(workload, config), manifests::cluster(workload.facts, spec));
+    found.warnings.extend(network::warnings(&inventory, &cluster));
+    image::check(&inventory, &cluster, &workload.facts.site, found);
+}

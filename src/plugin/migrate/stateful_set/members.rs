@@ -1,0 +1,99 @@
+//! Finds out where each node of the StatefulSet runs now. Pure.
+
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::label;
+use holdfast_crds::resources::node::GarageNode;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::config::Config;
+use super::facts::Facts;
+use super::garage::{Answer, Role};
+use super::workload::Workload;
+use crate::migrate::inventory::{label_of, name, text};
+
+/// One ordinal of the StatefulSet.
+pub struct Member<'a> {
+    facts: &'a Facts,
+    pub ordinal: usize,
+    /// The claims of its metadata and of its data.
+    pub claims: [String; 2],
+    pub old: Option<&'a Value>,
+    /// The GarageNode that names its metadata claim, and the Pod of that.
+    pub node: Option<&'a Value>,
+    pub new: Option<&'a Value>,
+}
+
+/// One member for each ordinal that has a Pod or a GarageNode, and at least `fewest`.
+pub fn read<'a>(workload: &Workload<'a>, config: &Config, fewest: usize) -> Result<Vec<Member<'a>>, String> {
+    let facts = workload.facts;
+    let claim = |node: &'a Value| text(&node["spec"]["storage"]["metadata"]["existingClaim"]);
+    let ordinal = |text: &str| text.rsplit_once(&format!("{}-", facts.name))?.1.parse::<usize>().ok();
+    let known = facts.old_pods().map(name).chain(facts.garage_nodes().map(claim)).filter_map(ordinal);
+    let replicas = workload.set["spec"]["replicas"].as_u64().and_then(|it| usize::try_from(it).ok());
+    // A StatefulSet cannot have had more Pods than the namespace has claims.
+    let count =
+        known.map(|it| it.saturating_add(1)).chain(replicas).chain([fewest, 1]).max().unwrap_or_default();
+    let count = count.min(facts.all("PersistentVolumeClaim").count().max(1));
+    let member = |ordinal: usize| {
+        let claims =
+            [workload.claim(config, "metadata_dir", ordinal)?, workload.claim(config, "data_dir", ordinal)?];
+        let node = facts.garage_nodes().find(|it| claim(it) == claims[0]);
+        let new = node.and_then(|node| facts.get("Pod", &format!("{}-0", name(node))));
+        let old = facts.old_pods().find(|it| name(it) == format!("{}-{ordinal}", facts.name));
+        Ok(Member { facts, ordinal, claims, old, node, new })
+    };
+    (0..count).map(member).collect()
+}
+
+impl<'a> Member<'a> {
+    pub fn old_name(&self) -> String {
+        format!("{}-{}", self.facts.name, self.ordinal)
+    }
+
+    pub fn node_name(&self) -> String {
+        self.node
+            .map_or_else(|| format!("{}-node-{}", self.facts.site, self.ordinal), |it| name(it).to_owned())
+    }
+
+    pub fn pod(&self) -> Option<&'a Value> {
+        self.old.or(self.new)
+    }
+
+    /// What its process says, or why that is not known.
+    pub fn answer(&self) -> Result<&'a Answer, String> {
+        let pod = self.pod().map_or_else(|| self.old_name(), |it| name(it).to_owned());
+        match self.facts.answers.get(&pod) {
+            Some(Ok(answer)) => Ok(answer),
+            Some(Err(why)) => Err(format!("Garage in Pod {pod} could not be asked: {why}")),
+            None if self.old.is_none() && self.node.is_some() => {
+                Err(format!("member {} does not run yet", self.node_name()))
+            }
+            None => Err(format!("Pod {pod} does not run")),
+        }
+    }
+
+    /// The identity in the annotation of its GarageNode, and the UID of the claim that this is about.
+    pub fn declared(&self) -> Option<(NodeId, String)> {
+        GarageNode::deserialize(self.node?).ok()?.moved_in().map(|(id, uid)| (id, uid.to_owned()))
+    }
+
+    /// The old Pod is the authority while it runs.
+    pub fn id(&self) -> Option<NodeId> {
+        let running = self.answer().ok().map(|it| it.id);
+        running.filter(|_| self.old.is_some()).or_else(|| Some(self.declared()?.0)).or(running)
+    }
+
+    pub fn role(&self) -> Option<&'a Role> {
+        self.facts.garage()?.layout.roles.iter().find(|it| Some(it.id) == self.id())
+    }
+
+    pub fn claim_uid(&self) -> &'a str {
+        self.facts.get("PersistentVolumeClaim", &self.claims[0]).map_or("", |it| text(&it["metadata"]["uid"]))
+    }
+
+    /// Whether the operator sends clients to it.
+    pub fn serves(&self) -> bool {
+        self.new.is_some_and(|pod| label_of(pod, label::API_SERVING).is_some())
+    }
+}

@@ -1,0 +1,318 @@
+#![allow(clippy::unwrap_used)]
+
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::label;
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use super::garage::Answer;
+use super::steps::Report;
+use super::*;
+use crate::migrate::inventory::name;
+
+const TOML: &str = r#"
+metadata_dir = "/mnt/meta"
+data_dir = "/mnt/data"
+replication_factor = 3
+block_size = "10 MiB"
+rpc_bind_addr = "[::]:3901"
+rpc_secret = "__RPC_SECRET_REPLACE__"
+s3_api = { api_bind_addr = "0.0.0.0:3900", s3_region = "home" }
+admin = { api_bind_addr = "[::]:3903", admin_token = "a-literal-token" }
+"#;
+/// `7c` in base64.
+const SECRET: &str = "N2M=";
+
+fn id(ordinal: u8) -> NodeId {
+    NodeId::from_bytes([ordinal + 1; 32])
+}
+
+fn object(kind: &str, name: &str, mut rest: Value) -> Value {
+    json_patch::merge(
+        &mut rest,
+        &json!({"kind": kind, "metadata": {"name": name, "namespace": "objects", "uid": format!("uid-{name}")}}),
+    );
+    rest
+}
+
+/// Three healthy Pods in the form of the chart, beside a running operator.
+fn chart() -> Facts {
+    let labels = json!({label::APP_NAME: "garage", label::APP_INSTANCE: "garage"});
+    let mount = |name: &str, path: &str| json!({"name": name, "mountPath": path});
+    let pod = json!({
+        "initContainers": [{
+            "name": "init", "volumeMounts": [mount("map", "/from"), mount("etc", "/to")],
+            "env": [{"name": "RPC_SECRET", "valueFrom": {"secretKeyRef": {"name": "rpc", "key": "rpcSecret"}}}],
+        }],
+        "containers": [{
+            "name": "app", "image": "dxflrs/amd64_garage:v2.1.0", "env": [{"name": "OTHER", "value": "a-literal-token"}],
+            "volumeMounts": [mount("meta", "/mnt/meta"), mount("data", "/mnt/data"), mount("etc", "/etc")],
+        }],
+        "volumes": [{"name": "map", "configMap": {"name": "config"}}, {"name": "etc", "emptyDir": {}}],
+        "securityContext": {"runAsUser": 1000},
+    });
+    let spec = json!({
+        "replicas": 3, "template": {"metadata": {"labels": labels}, "spec": pod},
+        "volumeClaimTemplates": [{"metadata": {"name": "meta"}}, {"metadata": {"name": "data"}}],
+    });
+    let mut facts = Facts {
+        namespace: "objects".into(),
+        name: "garage".into(),
+        site: "garage".into(),
+        ..Facts::default()
+    };
+    facts.set = Some(object("StatefulSet", "garage", json!({"spec": spec})));
+    facts.inventory.ours = vec![json!({"status": {"availableReplicas": 1}})];
+    facts.objects = vec![
+        object("ConfigMap", "config", json!({"data": {"garage.toml": TOML}})),
+        object("Secret", "rpc", json!({"data": {"rpcSecret": SECRET}})),
+        object(
+            "Service",
+            "garage",
+            json!({"spec": {"selector": labels, "ports": [{"name": "s3-api", "port": 3900, "targetPort": 3900}]}}),
+        ),
+    ];
+    let roles: Value = (0..3)
+        .map(|it| json!({"id": id(it), "zone": format!("z{it}"), "capacity": 1_000_000_001, "tags": ["old"]}))
+        .collect();
+    let peers: Value = (0..3)
+        .map(|it| json!({"id": id(it), "isUp": true, "metadataPartition": {"available": 9, "total": 10}}))
+        .collect();
+    for ordinal in 0..3 {
+        let metadata =
+            json!({"labels": labels, "ownerReferences": [{"kind": "StatefulSet", "name": "garage"}]});
+        let status = json!({"podIP": format!("10.0.0.{ordinal}"), "containerStatuses": [{"name": "app", "state": {"running": {}}}]});
+        facts.objects.push(object(
+            "Pod",
+            &format!("garage-{ordinal}"),
+            json!({"metadata": metadata, "spec": pod, "status": status}),
+        ));
+        facts.objects.extend(
+            ["meta", "data"]
+                .map(|it| object("PersistentVolumeClaim", &format!("{it}-garage-{ordinal}"), json!({}))),
+        );
+        let answer = Answer {
+            id: id(ordinal),
+            version: "v2.1.0".to_owned(),
+            engine: "LMDB (using Heed crate)".to_owned(),
+            layout: serde_json::from_value(json!({"version": 4, "roles": roles, "stagedRoleChanges": []}))
+                .unwrap(),
+            is_draining: false,
+            peers: serde_json::from_value(peers.clone()).unwrap(),
+        };
+        facts.answers.insert(format!("garage-{ordinal}"), Ok(answer));
+    }
+    facts
+}
+
+fn edit(facts: &mut Facts, kind: &str, wanted: &str, patch: &Value) {
+    json_patch::merge(
+        facts.objects.iter_mut().find(|it| it["kind"] == kind && name(it) == wanted).unwrap(),
+        patch,
+    );
+}
+
+fn set_toml(facts: &mut Facts, from: &str, to: &str) {
+    edit(facts, "ConfigMap", "config", &json!({"data": {"garage.toml": TOML.replace(from, to)}}));
+}
+
+fn spec(facts: &mut Facts) -> &mut Value {
+    &mut facts.set.as_mut().unwrap()["spec"]
+}
+
+fn answers(facts: &mut Facts, change: fn(&mut Answer)) {
+    facts.answers.values_mut().flatten().for_each(change);
+}
+
+fn stop(facts: &mut Facts, pod: &str) -> Option<Result<Answer, String>> {
+    facts.objects.retain(|it| name(it) != pod);
+    facts.answers.remove(pod)
+}
+
+fn run(facts: &Facts, direction: Direction) -> (Verdict, String) {
+    let Report { verdict, found, conclusion, steps, manifests } =
+        steps::report(facts, &Tools::default(), direction);
+    let text = render(&[], &found, &conclusion, &steps);
+    assert!(!format!("{text}{manifests:?}").contains("a-literal-token") && !text.contains(SECRET), "{text}");
+    (verdict, text)
+}
+
+fn documents(facts: &Facts) -> Vec<Value> {
+    let text = steps::report(facts, &Tools::default(), Direction::Here).manifests.unwrap();
+    text.split("---\n").map(|it| serde_norway::from_str(it).unwrap()).collect()
+}
+
+/// The first steps have run, and the operator has prepared its members.
+fn applied() -> Facts {
+    let mut facts = chart();
+    let mut all = documents(&facts);
+    (facts.inventory.nodes, facts.inventory.clusters, facts.fence) =
+        (all.split_off(3), all.split_off(2), all);
+    facts.objects.extend((0..3).map(|it| object("StatefulSet", &format!("garage-node-{it}"), json!({}))));
+    facts.objects.push(object("Secret", "garage-own-rpc-secret", json!({"data": {"rpc-secret": SECRET}})));
+    facts.objects.push(object(
+        "Secret",
+        "garage-own-admin-token",
+        json!({"data": {"admin-token": "YS1saXRlcmFsLXRva2VuCg=="}}),
+    ));
+    facts
+}
+
+fn move_member(facts: &mut Facts, ordinal: u8) {
+    let (answer, pod) =
+        (stop(facts, &format!("garage-{ordinal}")).unwrap(), format!("garage-node-{ordinal}-0"));
+    facts.objects.push(object("Pod", &pod, json!({"metadata": {"labels": {label::API_SERVING: "true"}}})));
+    facts.answers.insert(pod, answer);
+}
+
+#[test]
+fn the_manifests_have_the_settings_the_claims_and_the_exact_roles() {
+    let all = documents(&chart());
+    let (spec, node) = (&all[2]["spec"], &all[4]["spec"]);
+    assert_eq!((&spec["blocks"]["size"], &spec["s3Api"]["region"]), (&json!("10485760"), &json!("home")));
+    assert_eq!(
+        (&spec["s3Api"]["bindAddress"], &spec["webApi"]["enabled"]),
+        (&json!("0.0.0.0"), &json!(false))
+    );
+    assert_eq!(
+        (&spec["storage"]["metadataAutoSnapshotInterval"], &spec["storage"]["securityContext"]["runAsUser"]),
+        (&json!(""), &json!(1000))
+    );
+    assert_eq!(spec["admin"]["adminTokenSecretRef"]["name"], "garage-own-admin-token");
+    let storage =
+        json!({"metadata": {"existingClaim": "meta-garage-1"}, "data": {"existingClaim": "data-garage-1"}});
+    assert_eq!(
+        *node,
+        json!({"clusterRef": {"name": "garage"}, "zone": "z1", "capacity": "1000000001", "storage": storage, "tags": ["old"]})
+    );
+}
+
+#[test]
+fn a_file_with_a_byte_order_mark_and_windows_line_ends_gives_the_same_manifests() {
+    let mut facts = chart();
+    edit(
+        &mut facts,
+        "ConfigMap",
+        "config",
+        &json!({"data": {"garage.toml": format!("\u{feff}{}", TOML.replace('\n', "\r\n"))}}),
+    );
+    assert_eq!(documents(&facts), documents(&chart()));
+}
+
+#[rstest]
+#[case::garage_1(|it: &mut Facts| { it.answers.clear(); spec(it)["template"]["spec"]["containers"][0]["image"] = "garage:v1.2.0".into(); }, "upgrade it to Garage 2")]
+#[case::empty_dir(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["volumeMounts"][1]["name"] = "etc".into(), "data_dir is on an emptyDir")]
+#[case::subdirectory(|it: &mut Facts| set_toml(it, "/mnt/meta", "/mnt/data/meta"), "only a subdirectory")]
+#[case::unsettled(|it: &mut Facts| answers(it, |it| it.is_draining = true), "has not settled")]
+#[case::staged(|it: &mut Facts| answers(it, |it| it.layout.staged_role_changes.push(json!({}))), "staged changes")]
+#[case::down(|it: &mut Facts| drop(stop(it, "garage-1")), "Pod garage-1 does not run")]
+#[case::scaled_down(|it: &mut Facts| { stop(it, "garage-2"); spec(it)["replicas"] = 2.into(); }, "runs outside of the StatefulSet")]
+#[case::apart(|it: &mut Facts| answers(it, |it| it.peers[2].is_up = false), "is not connected")]
+#[case::no_role(|it: &mut Facts| answers(it, |it| drop(it.layout.roles.pop())), "has no role")]
+#[case::retention(|it: &mut Facts| spec(it)["persistentVolumeClaimRetentionPolicy"]["whenScaled"] = "Delete".into(), "would delete the claims")]
+#[case::owned_claim(|it: &mut Facts| edit(it, "PersistentVolumeClaim", "data-garage-0", &json!({"metadata": {"ownerReferences": [{}]}})), "has an owner")]
+#[case::no_field(|it: &mut Facts| set_toml(it, "block_size", "block_colour"), "block_colour of garage.toml has no field")]
+#[case::placeholder(|it: &mut Facts| set_toml(it, "home", "${REGION}"), "has a placeholder")]
+#[case::not_toml(|it: &mut Facts| set_toml(it, "= 3", "= a-literal-token"), "line 4")]
+#[case::engine(|it: &mut Facts| set_toml(it, "block_size", "db_engine = 'sqlite'\nblock_size"), "another db_engine")]
+#[case::refused(|it: &mut Facts| set_toml(it, "10 MiB", "0"), "would be refused")]
+#[case::host_network(|it: &mut Facts| spec(it)["template"]["spec"]["hostNetwork"] = true.into(), "hostNetwork")]
+#[case::rollout(|it: &mut Facts| it.set.as_mut().unwrap()["status"]["updateRevision"] = "new".into(), "finish or revert that rollout")]
+#[case::other_name(|it: &mut Facts| it.site = "store".into(), "which the members cannot have")]
+#[case::other_port(|it: &mut Facts| edit(it, "Service", "garage", &json!({"spec": {"ports": [{"port": 80, "targetPort": 3900}]}})), "would lose its port 80")]
+#[case::named_route(|it: &mut Facts| {
+    let backend = json!({"service": {"name": "garage", "port": {"name": "s3-api"}}});
+    it.objects.push(object("Ingress", "s3", json!({"spec": {"defaultBackend": backend}})));
+}, "use the number 3900")]
+fn what_the_move_cannot_keep_is_named_before_any_step(#[case] change: fn(&mut Facts), #[case] words: &str) {
+    let mut facts = chart();
+    change(&mut facts);
+    let (verdict, text) = run(&facts, Direction::Here);
+    assert!(verdict == Verdict::Blocked && text.contains(words) && !text.contains("\n1. "), "{text}");
+}
+
+#[rstest]
+#[case::ready(|_: &mut Facts| (), "--replicas=2")]
+#[case::policy_deleted(|it: &mut Facts| it.fence.clear(), "Apply the manifests")]
+#[case::operator_down(|it: &mut Facts| it.inventory.ours = vec![json!({})], "the operator does not run")]
+#[case::wrong_copy(|it: &mut Facts| edit(it, "Secret", "rpc", &json!({"data": {"rpcSecret": "eA=="}})), "is not what Garage runs with")]
+#[case::other_capacity(|it: &mut Facts| it.inventory.nodes[0]["spec"]["capacity"] = "1G".into(), "would move data")]
+#[case::other_data(|it: &mut Facts| it.inventory.nodes[0]["spec"]["storage"]["data"]["existingClaim"] = "new".into(), "as its data volume")]
+#[case::restored_claim(|it: &mut Facts| edit(it, "PersistentVolumeClaim", "meta-garage-0", &json!({"metadata": {"uid": "new"}})), "has no annotation")]
+#[case::on_its_way(|it: &mut Facts| drop(stop(it, "garage-2")), "member garage-node-2 does not run yet")]
+#[case::apart(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[1].is_up = false); }, "node connect")]
+#[case::evicted_early(|it: &mut Facts| move_member(it, 0), "--replicas=2")]
+#[case::without_tags(|it: &mut Facts| (0..3).for_each(|ordinal| move_member(it, ordinal)), "has not added its tags")]
+fn a_pod_is_stopped_only_while_everything_else_is_in_place(
+    #[case] change: fn(&mut Facts),
+    #[case] words: &str,
+) {
+    let mut facts = applied();
+    change(&mut facts);
+    let (_, text) = run(&facts, Direction::Here);
+    assert!(text.contains(words) && text.contains("Stop Pod") == words.contains("--replicas"), "{text}");
+}
+
+#[test]
+fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_workloads() {
+    let mut facts = applied();
+    (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
+    answers(&mut facts, |it| {
+        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()))
+    });
+    let release = json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "all", "meta.helm.sh/release-namespace": "objects"}}});
+    json_patch::merge(facts.set.as_mut().unwrap(), &release);
+    facts.inventory.helm_records =
+        vec![object("Secret", "record", json!({"metadata": {"labels": {"name": "all"}}}))];
+    facts.objects.push(object("Service", "public", facts.get("Service", "garage").unwrap().clone()));
+    let (_, text) = run(&facts, Direction::Here);
+    assert!(
+        ["label service garage ", "patch service public ", "delete secret record"]
+            .iter()
+            .all(|it| text.contains(it)),
+        "{text}"
+    );
+    facts.inventory.bystanders = vec![object("Deployment", "gallery", release)];
+    assert!(!run(&facts, Direction::Here).1.contains("delete secret"));
+}
+
+#[test]
+fn the_way_back_returns_one_pod_at_a_time_in_the_order_of_the_stateful_set() {
+    let mut facts = applied();
+    [1, 2].into_iter().for_each(|ordinal| move_member(&mut facts, ordinal));
+    let (_, text) = run(&facts, Direction::Back);
+    assert!(
+        text.contains("garage-node-0 garage-node-1 --cascade") && text.contains("--replicas=2"),
+        "{text}"
+    );
+    stop(&mut facts, "garage-node-2-0");
+    let (verdict, text) = run(&facts, Direction::Back);
+    assert!(verdict == Verdict::Blocked && text.contains("would stop a second node"), "{text}");
+}
+
+#[test]
+fn buckets_and_keys_get_valid_manifests_whatever_their_names_are() {
+    let facts = chart();
+    let bucket = json!({"id": "ab".repeat(32), "globalAliases": ["www.example.org"], "websiteAccess": true,
+        "websiteConfig": {"indexDocument": "index.html"}, "quotas": {"maxSize": 1024, "maxObjects": null}});
+    let key = |id: &str, name: &str| {
+        let buckets = json!([{"id": bucket["id"], "permissions": {"read": true, "write": false}}, {"id": "cd".repeat(32), "permissions": {"owner": true}}]);
+        json!({"accessKeyId": id, "name": name, "buckets": buckets})
+    };
+    let keys = [key("GK1", "My App"), key("GK2", "my\napp"), key("GK3", "")];
+    let text = access::manifests(
+        &facts,
+        &Tools::default(),
+        &facts.processes()[0],
+        &[bucket.clone(), json!({"id": "cd"})],
+        &keys,
+    );
+    let report = holdfast_crds::lint::lint("access", &text, &holdfast_crds::lint::Offline);
+    let errors: Vec<_> =
+        report.findings.iter().filter(|it| it.severity == holdfast_crds::lint::Severity::Error).collect();
+    assert!(
+        report.objects == 4 && errors.is_empty() && text.matches("Retain").count() == 4,
+        "{text}{errors:?}"
+    );
+    assert!(text.contains("maxSize: 1024") && text.contains("indexDocument"), "{text}");
+}

@@ -1,0 +1,361 @@
+//! A release in the form of Garage's Helm chart moves in by the printed steps, on real kubelets.
+//!
+//! Each test of the suite continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_tests::bed::kubelets::{Kubelets, SHELL_IMAGE};
+use holdfast_tests::bed::{Bed, assets, tools};
+use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::load::{Load, Store};
+use holdfast_tests::site::{Site, garage_image};
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::test;
+use holdfast_tests::times::let_pass;
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use super::{FIRST_OBJECTS, PACE, SECOND, commands, text};
+use crate::kubelet_claims::install_operator;
+use crate::steps::{Admin, Result, eventually};
+
+static SCENARIO: Mutex<Option<(Release, Kubelets)>> = Mutex::const_new(None);
+
+pub fn suite() -> Suite {
+    Suite::on_real_kubelets(vec![
+        test!(Soak, no_member_starts_while_its_old_pod_runs),
+        test!(Soak, the_move_stops_after_one_member_and_goes_back),
+        test!(Soak, three_members_move_with_their_identities_and_no_request_fails),
+        test!(Soak, every_member_restarts_without_the_release),
+        test!(Soak, a_disk_of_the_moved_site_is_replaced),
+    ])
+}
+
+/// The release `garage` in the namespace `chart`, and its clients.
+struct Release {
+    admin: Admin,
+    load: Load,
+    /// The access key ID and the secret of the clients.
+    key: [String; 2],
+    address: String,
+    layout: Value,
+}
+
+impl Release {
+    async fn install(bed: &Arc<Bed>, members: usize, nodes: Value) -> Result<Self> {
+        let mut site = Site::on_claims(assets::GARAGE);
+        (site.namespace, site.name) = ("chart".to_owned(), "garage".to_owned());
+        let admin = Admin { bed: bed.clone(), site };
+        let values = json!({"members": members, "image": garage_image(assets::GARAGE), "shellImage": SHELL_IMAGE, "nodeSelector": nodes});
+        let (chart, file) =
+            (tools::workspace().join("tests/fixtures/stateful-set"), bed.root.join("release.json"));
+        std::fs::write(&file, values.to_string())?;
+        let flags =
+            ["--namespace=chart", "--create-namespace", "--wait", "--timeout=10m", "--values", text(&file)];
+        bed.helm(&[&["install", "garage", text(&chart)], &flags[..]].concat()).await?;
+
+        let garage = async |ordinal: usize, words: &str| {
+            admin.kubectl(&format!("exec garage-{ordinal} -c garage -- /garage {words}")).await
+        };
+        for ordinal in 0..members {
+            let info = eventually("Garage runs", async || {
+                garage(ordinal, r#"json-api GetNodeInfo {"node":"self","body":null}"#).await
+            })
+            .await?;
+            let info: Value = serde_json::from_str(&info)?;
+            let id = info["success"].as_object().unwrap().keys().next().unwrap();
+            let ip =
+                admin.kubectl(&format!("get pod garage-{ordinal} -o jsonpath={{.status.podIP}}")).await?;
+            if ordinal > 0 {
+                garage(0, &format!("node connect {id}@{ip}:3901")).await?;
+            }
+            let assign = format!("layout assign -z rack-{ordinal} -c 4.{ordinal}G -t disk-{ordinal} {id}");
+            eventually("the role is staged", async || garage(0, &assign).await).await?;
+        }
+        garage(0, "layout apply --version 1").await?;
+        let key =
+            eventually("Garage serves", async || garage(0, r#"json-api CreateKey {"name":"Backups"}"#).await)
+                .await?;
+        let key: Value = serde_json::from_str(&key)?;
+        let key = ["accessKeyId", "secretAccessKey"].map(|field| key[field].as_str().unwrap().to_owned());
+        for words in [
+            "create backups",
+            "allow backups --key Backups --read --write --owner",
+            "set-quotas backups --max-objects 50000",
+        ] {
+            garage(0, &format!("bucket {words}")).await?;
+        }
+        let address = admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?;
+        let service = SocketAddr::new(address.parse()?, 3900);
+        let load = Load::new(Arc::new(
+            Store::with_key("backups", &key[0], &key[1], service).through_service(service)?,
+        ));
+        eventually("every node serves", async || Ok(load.write(10, PACE.object_size).await?)).await?;
+        load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
+        let layout = serde_json::from_str(&garage(0, "json-api GetClusterLayout").await?)?;
+        Ok(Self { admin, load, key, address, layout })
+    }
+
+    async fn migrate(&self, flags: &[&str]) -> Result<(Option<i32>, String)> {
+        let output = self
+            .admin
+            .bed
+            .plugin(&[&["migrate", "-n", "chart", "--statefulset", "garage"], flags].concat())
+            .await?;
+        let all = output.out + &output.err;
+        assert!(!all.contains(&"7c".repeat(8)) && !all.contains(&self.key[1]), "a secret was printed");
+        Ok((output.code, all))
+    }
+
+    /// Waits for a report with steps that says these words, and runs its commands.
+    async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
+        let report = eventually(words, async || {
+            let (code, report) = self.migrate(flags).await?;
+            assert_eq!(code, Some(0), "{report}");
+            if report.contains(words) { Ok(report) } else { Err(report.into()) }
+        })
+        .await?;
+        println!("{} {report}", jiff::Timestamp::now().strftime("%T"));
+        for command in commands(&report) {
+            self.admin.bed.shell(&format!("cd {} && {command}", text(&self.admin.bed.root))).await?;
+        }
+        Ok(report)
+    }
+
+    async fn pods(&self) -> Result<String> {
+        let selector = "!garage.rajsingh.info/cluster";
+        let old = self
+            .admin
+            .kubectl(&format!("get pods -l {selector} -o jsonpath={{.items[*].metadata.name}}"))
+            .await?;
+        let new = self
+            .admin
+            .kubectl("get pods -l garage.rajsingh.info/node -o jsonpath={.items[*].metadata.name}")
+            .await?;
+        Ok(format!("{old} {new}").trim().to_owned())
+    }
+
+    /// Does what a GitOps tool would that was not suspended, and waits until the API server has refused this Pod.
+    async fn restore_replicas(&self, replicas: usize, pod: &str) -> Result<()> {
+        let before = self.pods().await?;
+        self.admin.kubectl(&format!("scale statefulset garage --replicas={replicas}")).await?;
+        eventually("the old Pod is refused", async || {
+            let events = self
+                .admin
+                .kubectl("get events --field-selector reason=FailedCreate -o jsonpath={.items[*].message}")
+                .await?;
+            if events.contains(pod) && events.contains("must not run twice") {
+                Ok(())
+            } else {
+                Err(events.into())
+            }
+        })
+        .await?;
+        assert_eq!(self.pods().await?, before);
+        Ok(())
+    }
+
+    /// Removes the release, and checks that the roles, the Service and the objects have stayed.
+    async fn finish(&mut self) -> Result<()> {
+        self.follow(&[], "Remove the release").await?;
+        self.admin.kubectl("wait --for=jsonpath={.metadata.ownerReferences[0].kind}=GarageCluster service/garage service/garage-headless --timeout=5m").await?;
+        assert_eq!(
+            self.admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?,
+            self.address
+        );
+        let left = self.admin.kubectl("get secrets,configmaps,serviceaccounts,statefulsets -l app.kubernetes.io/managed-by=Helm -o name").await?;
+        assert_eq!(left, "");
+        assert!(self.admin.bed.helm(&["uninstall", "garage", "--namespace=chart"]).await.is_err());
+
+        let layout: Value = serde_json::from_str(
+            &self
+                .admin
+                .kubectl("exec garage-node-0-0 -c garage -- /garage json-api GetClusterLayout")
+                .await?,
+        )?;
+        let shares = |layout: &Value| -> Vec<Value> {
+            let roles = layout["roles"].as_array().unwrap().iter();
+            roles
+                .map(|it| {
+                    json!([
+                        it["id"],
+                        it["zone"],
+                        it["capacity"],
+                        it["storedPartitions"],
+                        it["tags"].as_array().unwrap().last()
+                    ])
+                })
+                .collect()
+        };
+        assert_eq!((shares(&layout), &layout["version"]), (shares(&self.layout), &json!(2)));
+        let restarts = "get pods -l garage.rajsingh.info/node -o jsonpath={.items[*].status.containerStatuses[*].restartCount}";
+        assert!(self.admin.kubectl(restarts).await?.split(' ').all(|it| it == "0"));
+        self.follow(&["--verify"], "The move is complete").await?;
+        self.admin.use_generated_token().await?;
+        self.admin.read_back(&self.load).await
+    }
+
+    async fn stop_clients(&mut self) -> Result<()> {
+        let report = self.load.stop().await;
+        println!("{report:?}");
+        assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+        self.admin.read_back(&self.load).await
+    }
+}
+
+async fn scenario() -> Result<(Release, Kubelets)> {
+    Ok(SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?)
+}
+
+/// The short form, which runs at the end of the suite `kubelet_migrate`.
+pub async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) -> TestResult {
+    let _nodes = super::scenario().await?;
+    bed.apply(&claims::manifest("kn-1", SECOND)?).await?;
+    let mut release = Release::install(&bed, 1, json!({"kubernetes.io/hostname": "kn-1"})).await?;
+    release.follow(&[], "Apply the manifests").await?;
+    assert!(release.follow(&[], "Stop Pod garage-0").await?.contains("Clients fail until it runs"));
+    eventually("the member has a Pod", async || release.admin.kubectl("get pod garage-node-0-0").await)
+        .await?;
+    release.restore_replicas(1, "garage-0").await?;
+    release.finish().await
+}
+
+async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
+    let names = ["kn-1", "kn-2", "kn-3"].map(str::to_owned);
+    let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
+    let nodes = Kubelets::start(bed.clone(), &names, &disks, assets::GARAGE).await?;
+    for node in &names {
+        bed.apply(&claims::manifest(node, FIRST)?).await?;
+    }
+    let mut release = Release::install(&bed, 3, json!({})).await?;
+    release.load.run(PACE);
+    let admin = &release.admin;
+    let retention =
+        |policy: &str| json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}});
+    admin.kubectl(&format!("patch statefulset garage -p {}", retention("Delete"))).await?;
+    let (code, report) = release.migrate(&[]).await?;
+    assert!(
+        code == Some(3) && report.contains("would delete the claims") && commands(&report).count() == 0,
+        "{report}"
+    );
+    admin.kubectl(&format!("patch statefulset garage -p {}", retention("Retain"))).await?;
+    assert!(release.migrate(&[]).await?.1.contains("Install garage-holdfast"));
+    bed.kubectl(&["create", "namespace", "garage-holdfast"]).await?;
+    install_operator(&bed).await?;
+
+    release.follow(&[], "Apply the manifests").await?;
+    let waits = "get garagecluster garage -o jsonpath={.status.conditions[*].message}";
+    eventually("the operator waits for the old Pods", async || {
+        let said = admin.kubectl(waits).await?;
+        if said.contains("Pod garage-0 uses its claim") { Ok(()) } else { Err(said.into()) }
+    })
+    .await?;
+    let_pass(Duration::from_secs(20)).await;
+    println!("{}", admin.kubectl("get garagecluster garage -o jsonpath={.status.conditions}").await?);
+    assert_eq!(release.pods().await?, "garage-0 garage-1 garage-2");
+    assert_eq!(release.migrate(&["--verify"]).await?.0, Some(3));
+    *SCENARIO.lock().await = Some((release, nodes));
+    Ok(())
+}
+
+async fn the_move_stops_after_one_member_and_goes_back(_: Arc<Bed>) -> TestResult {
+    let (mut release, nodes) = scenario().await?;
+    release.follow(&[], "Stop Pod garage-2").await?;
+    eventually("the next step is due", async || {
+        let (_, report) = release.migrate(&[]).await?;
+        if report.contains("Stop Pod garage-1") { Ok(()) } else { Err(report.into()) }
+    })
+    .await?;
+    assert_eq!(release.pods().await?, "garage-0 garage-1 garage-node-2-0");
+    release.restore_replicas(3, "garage-2").await?;
+    let conditions = release
+        .admin
+        .kubectl("get garagecluster garage -o jsonpath={.status.conditions[?(@.status==\"True\")].type}")
+        .await?;
+    assert!(
+        !conditions.contains("DisruptionAllowed") && !conditions.contains("FullyReplicated"),
+        "{conditions}"
+    );
+
+    release.follow(&["--back"], "back to Pod garage-2").await?;
+    release.follow(&["--back"], "Remove the manifests").await?;
+    assert_eq!(release.migrate(&["--back", "--verify"]).await?.0, Some(0));
+    assert_eq!(release.pods().await?, "garage-0 garage-1 garage-2");
+    let layout =
+        release.admin.kubectl("exec garage-2 -c garage -- /garage json-api GetClusterLayout").await?;
+    assert_eq!(serde_json::from_str::<Value>(&layout)?, release.layout);
+    release.stop_clients().await?;
+    *SCENARIO.lock().await = Some((release, nodes));
+    Ok(())
+}
+
+async fn three_members_move_with_their_identities_and_no_request_fails(bed: Arc<Bed>) -> TestResult {
+    let (mut release, nodes) = scenario().await?;
+    release.load.run(PACE);
+    release.follow(&[], "Apply the manifests").await?;
+    for ordinal in (0..3).rev() {
+        release.follow(&[], &format!("Stop Pod garage-{ordinal}")).await?;
+    }
+    release.finish().await?;
+
+    let (code, manifests) = release.migrate(&["--name", "garage", "--print", "buckets"]).await?;
+    assert_eq!(code, Some(0), "{manifests}");
+    for command in manifests.lines().filter_map(|line| line.strip_prefix("#   ")) {
+        bed.shell(command).await?;
+    }
+    bed.apply(&manifests).await?;
+    let admin = &release.admin;
+    admin.kubectl("wait --for=condition=Ready garagebucket/backups garagekey/backups --timeout=5m").await?;
+    assert_eq!(
+        admin.kubectl("get garagekey backups -o jsonpath={.status.accessKeyId}").await?,
+        release.key[0]
+    );
+    admin.kubectl("delete garagebucket/backups garagekey/backups --timeout=5m").await?;
+    let bucket = admin
+        .kubectl(
+            r#"exec garage-node-0-0 -c garage -- /garage json-api GetBucketInfo {"globalAlias":"backups"}"#,
+        )
+        .await?;
+    assert_eq!(serde_json::from_str::<Value>(&bucket)?["quotas"]["maxObjects"], 50_000);
+    admin.wait_for("redundancy").await?;
+    release.stop_clients().await?;
+    *SCENARIO.lock().await = Some((release, nodes));
+    Ok(())
+}
+
+async fn every_member_restarts_without_the_release(_: Arc<Bed>) -> TestResult {
+    let (mut release, nodes) = scenario().await?;
+    release.load.run(PACE);
+    let (admin, uids) =
+        (&release.admin, "get pods -l garage.rajsingh.info/node -o jsonpath={.items[*].metadata.uid}");
+    let before = admin.kubectl(uids).await?;
+    admin.edit(json!({"logging": {"level": "info"}})).await?;
+    eventually("every member has restarted", async || {
+        let now = admin.kubectl(uids).await?;
+        if now.split(' ').filter(|uid| !before.contains(uid)).count() == 3 { Ok(()) } else { Err(now.into()) }
+    })
+    .await?;
+    admin.kubectl("wait --for=condition=StorageRolloutReady garagecluster/garage --timeout=15m").await?;
+    release.stop_clients().await?;
+    *SCENARIO.lock().await = Some((release, nodes));
+    Ok(())
+}
+
+async fn a_disk_of_the_moved_site_is_replaced(bed: Arc<Bed>) -> TestResult {
+    let (mut release, nodes) = scenario().await?;
+    release.load.run(PACE);
+    let admin = &release.admin;
+    let member = admin.member_on("kn-2").await?;
+    bed.apply(&claims::manifest("kn-2", SECOND)?).await?;
+    admin.run(&format!("replace-disk {member} --yes --keep-waiting"), 0).await?;
+    let find = format!("find {} -type f -size +60k", claims::path(SECOND, "data"));
+    assert_eq!(nodes.shell("kn-2", &find).await?.lines().count(), FIRST_OBJECTS);
+
+    // Git still has the manifests from before the replacement. The policy in them is harmless.
+    bed.kubectl(&["apply", "-f", text(&bed.root.join("garage.yaml"))]).await?;
+    admin.prove().await?;
+    admin.kubectl("wait --for=condition=NodeLocalPoolsReady garagecluster/garage --timeout=5m").await?;
+    release.stop_clients().await
+}
