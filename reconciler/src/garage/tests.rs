@@ -617,3 +617,19 @@ async fn a_call_that_saves_the_layout_stays_connected_after_its_deadline() {
         tokio::spawn(async move { connection.read_to_end(&mut request).await });
     }
 }
+
+#[tokio::test]
+async fn the_same_staged_roles_are_previewed_only_once_for_their_factor() {
+    let fake = Fake::start(1, 3).await;
+    let role = json!({"id": node(1), "zone": "east", "capacity": 1024, "tags": []});
+    let layout = json!({"version": 0, "roles": [], "parameters": {"zoneRedundancy": "maximum"}, "stagedRoleChanges": [role], "stagedParameters": null});
+    fake.set("GetClusterLayout", Reply::json(&layout));
+    fake.set(
+        "PreviewClusterLayoutChanges",
+        Reply::json(&json!({"error": "smaller than the replication factor (3)"})),
+    );
+    let (layout, factor) = client(&fake).layout_and_factor().await.unwrap();
+    let (_, again) = client(&fake).layout_and_factor_since(Some((&layout, 3))).await.unwrap();
+    let previews = fake.requests().iter().filter(|it| it.contains("Preview")).count();
+    assert_eq!((factor, again, previews), (Some(3), Some(3), 1));
+}

@@ -757,10 +757,10 @@ table! {
             "Compare the Secrets in spec.network.rpcSecretRef of both sites, and check the address.";
         NoMajority False Act
             "Half of all storage nodes and gateways are down, or more. Keys and buckets cannot be changed, no site can report, and none gets the turn."
-            "Bring the nodes back, for example by uncordoning their Nodes. Do not skip a site.";
+            "Bring the nodes back, for example by uncordoning their Nodes. Do not skip a site. If the disks of one are gone, see 'A site is lost' in the manual.";
         SiteUnreachable False Waiting
             "A node of another site is not connected. The operator keeps dialing it, and removes no role."
-            "Check that site, and the addresses in the message.";
+            "Check that site, and the addresses in the message. If its disks are gone, see 'A site is lost' in the manual.";
         AwaitingWriter False Act
             "Members of this site have no role, which only the Writer can give them."
             "Apply the objects in the message in the namespace of the Writer.";

@@ -56,7 +56,10 @@ pub(super) fn step(
     let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
     // `FederationReady` reports a malformed value.
     let mut named = cluster.lost_nodes().unwrap_or_default();
-    named.retain(|_| record.own.role == Some(SiteRole::Writer));
+    if record.own.role != Some(SiteRole::Writer) && std::mem::take(&mut named).iter().any(has_role) {
+        findings
+            .remark(format!("{LOST_NODES} has no effect here; set it on the GarageCluster of the Writer"));
+    }
     // Garage cannot revert the changes of one client alone, so those that are staged are applied.
     let is_staged = |id: &&NodeId| core.layout.staged.iter().any(|it| it.id == **id && it.role.is_none());
     named.extend(record.lost_nodes.iter().filter(is_staged));
@@ -73,7 +76,7 @@ pub(super) fn step(
         input.survey.unread.is_none() && !input.survey.retired.contains(id) && !is_draining(id)
     };
     if let Some(id) = others.iter().find(is_unknown) {
-        findings.remark(format!("{LOST_NODES} names {}, which has no role", id.short()));
+        findings.remark(format!("{LOST_NODES} names {id}, which has no role"));
     }
     if !open.is_empty() {
         record.acknowledged_at = None;

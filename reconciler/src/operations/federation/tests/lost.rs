@@ -85,7 +85,7 @@ fn a_lost_site_is_replaced_in_one_version_after_its_confirmation_even_without_re
     case.world.remove(Kind::Pod, "site-a-storage-2-0");
     confirm(case, &[0x33]);
 }, "replace its disk there")]
-#[case::follower(|case: &mut Case| case.edit(&json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}})), "is not connected")]
+#[case::follower(|case: &mut Case| case.edit(&json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}})), "has no effect here")]
 fn a_confirmation_has_no_effect_unless_the_site_is_lost_and_the_rest_is_whole(
     #[case] change: fn(&mut Case),
     #[case] words: &str,
