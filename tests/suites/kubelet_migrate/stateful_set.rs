@@ -71,7 +71,7 @@ impl Release {
             if ordinal > 0 {
                 garage(0, &format!("node connect {id}@{ip}:3901")).await?;
             }
-            let assign = format!("layout assign -z rack-{ordinal} -c 4.{ordinal}G -t disk-{ordinal} {id}");
+            let assign = format!("layout assign {id} -z rack-{ordinal} -c 4.{ordinal}G -t disk-{ordinal}");
             eventually("the role is staged", async || garage(0, &assign).await).await?;
         }
         garage(0, "layout apply --version 1").await?;

@@ -51,7 +51,8 @@ pub(crate) fn holds_layout(
             id.short()
         ),
         None if core.layout.roles.is_empty() => {
-            "members that have moved in show no layout, so they do not have the volumes of that Garage"
+            "members that have moved in show no layout, so they do not have the metadata of that Garage. Only if that is lost for good, \
+             remove the annotation moved-in from the GarageNodes"
                 .to_owned()
         }
         None => return None,

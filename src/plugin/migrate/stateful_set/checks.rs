@@ -6,6 +6,7 @@ use holdfast_crds::text::version::Version;
 use serde_json::{Value, json};
 
 use super::config::{Config, set};
+use super::facts::Facts;
 use super::members::Member;
 use super::workload::{Kind, SECRETS, Source, Workload, value};
 use super::{manifests, services};
@@ -46,14 +47,19 @@ pub fn secrets<'a>(
     found: &mut Findings,
 ) -> Vec<Uncopied<'a>> {
     let (facts, mut missing) = (workload.facts, Vec::new());
+    // From then on, the copy is in use, whatever becomes of its source.
+    let has_moved = facts.answers.keys().any(|pod| facts.old_pods().all(|it| name(it) != pod));
     for kind in &SECRETS {
         let source = workload.secret(kind, config).map_err(|why| found.blockers.push(why));
         let (Ok(Some(source)), copy) = (source, kind.copy(&facts.site)) else { continue };
         set(spec, kind.field, json!({"name": copy, "key": kind.key}));
         let trimmed = |source: &Source<'_>| value(facts, source).map(|it| it.trim().to_owned());
         if facts.get("Secret", &copy).is_none() {
+            found
+                .blockers
+                .extend(rewritten(facts, &source).filter(|_| kind.key == "rpc-secret" && !has_moved));
             missing.push(Uncopied { kind, source });
-        } else if trimmed(&source) != trimmed(&Source::Entry("Secret", &copy, kind.key)) {
+        } else if !has_moved && trimmed(&source) != trimmed(&Source::Entry("Secret", &copy, kind.key)) {
             found.blockers.push(format!(
                 "the entry {} of Secret {copy} is not what Garage runs with; delete that Secret",
                 kind.key
@@ -61,6 +67,22 @@ pub fn secrets<'a>(
         }
     }
     missing
+}
+
+/// The chart makes up a new RPC secret whenever it is rendered without the cluster, as Argo CD does, and restarts no Pod for that.
+fn rewritten(facts: &Facts, source: &Source<'_>) -> Option<String> {
+    let Source::Entry(kind, object, _) = *source else { return None };
+    let writes = items(&facts.get(kind, object)?["metadata"]["managedFields"])
+        .filter(|it| it["fieldsV1"]["f:data"].is_object());
+    let written = writes.map(|it| text(&it["time"])).max()?;
+    let newest = facts.old_pods().max_by_key(|it| text(&it["status"]["startTime"]))?;
+    (written > text(&newest["status"]["startTime"]) && facts.old_pods().count() > 1).then(|| {
+        format!(
+            "{kind} {object} was written after every Pod had started, so Garage may run with another RPC secret. Delete Pod {}; if its \
+             successor does not connect, delete the other Pods too",
+            name(newest)
+        )
+    })
 }
 
 /// What would lose a claim, or start a member differently from its old Pod.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::facts::Facts;
 use super::members::Member;
+use super::workload::filtered;
 
 /// The name of the policy and of its binding. The digest keeps the pairs of a namespace and a name apart.
 pub fn fence_name(Facts { namespace, name, .. }: &Facts) -> String {
@@ -26,12 +27,14 @@ fn fence(facts: &Facts) -> [Value; 2] {
     );
     let has_claim = "object.spec.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim) && \
                      volume.persistentVolumeClaim.claimName == params.spec.?storage.?metadata.?existingClaim.orValue(''))";
+    // While the API server cannot read GarageNodes, it refuses every Pod that the selectors match.
+    let labels = facts.set.as_ref().map(|it| filtered(&it["spec"]["selector"]["matchLabels"], |_| true));
     let policy = json!({
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": format!("{GROUP}/v1beta1"), "kind": "GarageNode"},
         "matchConstraints": {
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
-            "objectSelector": {"matchExpressions": [
+            "objectSelector": {"matchLabels": labels, "matchExpressions": [
                 {"key": "statefulset.kubernetes.io/pod-name", "operator": "Exists"},
                 {"key": label::CLUSTER, "operator": "DoesNotExist"},
             ]},

@@ -2,12 +2,14 @@
 //! operator (N176). It only reads, and derives the next step from what it finds.
 
 mod access;
+mod back;
 mod checks;
 mod config;
 mod facts;
 mod garage;
 mod manifests;
 mod members;
+mod removal;
 mod services;
 mod steps;
 #[cfg(test)]

@@ -85,7 +85,11 @@ pub fn check(workload: &Workload<'_>, config: &Config, spec: &mut Value, found: 
             found.blockers.push(format!(
                 "Service {wanted} has a name that the site needs, but cannot become that Service; give the site another name with --name"
             ));
-        } else if !must_be_headless {
+        } else if must_be_headless {
+            found.blockers.extend(routes(facts, service).into_iter().map(|(ingress, _)| {
+                format!("Ingress {ingress} leads to Service {wanted}, which keeps only the port for RPC; let it lead to another Service")
+            }));
+        } else {
             take_settings(service, spec);
             if !is_ours {
                 check_ports(facts, config, service, found);
@@ -110,16 +114,21 @@ fn take_settings(service: &Value, spec: &mut Value) {
     }
 }
 
-/// The operator gives its Service the ports of Garage, under its own names.
-fn check_ports(facts: &Facts, config: &Config, service: &Value, found: &mut Findings) {
-    let title = format!("Service {}", name(service));
+/// Each Ingress that leads to a Service, with its backend.
+fn routes<'a>(facts: &'a Facts, service: &Value) -> Vec<(&'a str, &'a Value)> {
     let rules = facts.all("Ingress").flat_map(|ingress| {
         let paths = items(&ingress["spec"]["rules"])
             .flat_map(|it| items(&it["http"]["paths"]))
             .map(|it| &it["backend"]);
         paths.chain([&ingress["spec"]["defaultBackend"]]).map(move |it| (name(ingress), &it["service"]))
     });
-    let routes: Vec<_> = rules.filter(|(_, backend)| backend["name"] == name(service)).collect();
+    rules.filter(|(_, backend)| backend["name"] == name(service)).collect()
+}
+
+/// The operator gives its Service the ports of Garage, under its own names.
+fn check_ports(facts: &Facts, config: &Config, service: &Value, found: &mut Findings) {
+    let title = format!("Service {}", name(service));
+    let routes = routes(facts, service);
     for port in items(&service["spec"]["ports"]) {
         let new = own_name(config, port).filter(|it| *it != "rpc");
         if !config.ports().any(|(name, number)| Some(name) == new && port["port"] == number) {

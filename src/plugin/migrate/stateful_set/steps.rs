@@ -1,6 +1,6 @@
 //! Derives the next steps from how far the move is. Pure.
 
-use holdfast_crds::names::{ClusterId, GROUP, HAND_FIELD_MANAGER, label};
+use holdfast_crds::names::HAND_FIELD_MANAGER;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::text::units::count;
 use serde_json::Value;
@@ -8,12 +8,14 @@ use serde_json::Value;
 use super::checks::{self, Uncopied};
 use super::config::Config;
 use super::facts::Facts;
+use super::garage::Answer;
 use super::members::{self, Member};
-use super::workload::{SECRETS, Source, Workload};
+use super::removal::after_removal;
+use super::workload::{Source, Workload};
 use super::{manifests, services};
 use crate::migrate::checks::Findings;
-use crate::migrate::installation::{GitOps, Installation, release};
-use crate::migrate::inventory::{annotation, condition, is_deleted, label_of, name, namespace, text, title};
+use crate::migrate::installation::{GitOps, Installation};
+use crate::migrate::inventory::{annotation, condition, name, text};
 use crate::migrate::steps::{Instruction, Tools, step, word, words};
 use crate::migrate::{Direction, Verdict, image};
 
@@ -27,17 +29,17 @@ pub struct Report {
     pub manifests: Option<String>,
 }
 
-type Outcome = (Verdict, String, Vec<Instruction>);
+pub type Outcome = (Verdict, String, Vec<Instruction>);
 
-fn blocked() -> Outcome {
+pub fn blocked() -> Outcome {
     (Verdict::Blocked, "Do not continue yet. This command has changed nothing.".to_owned(), Vec::new())
 }
 
-fn waiting(steps: Vec<Instruction>) -> Outcome {
+pub fn waiting(steps: Vec<Instruction>) -> Outcome {
     (Verdict::Adopting, "Stop no other Pod yet. Run this command again in a minute.".to_owned(), steps)
 }
 
-fn next(steps: Vec<Instruction>) -> Outcome {
+pub fn next(steps: Vec<Instruction>) -> Outcome {
     (
         Verdict::Ready,
         "This command has changed nothing. Run these steps, and then run it again:".to_owned(),
@@ -78,57 +80,28 @@ pub fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
     Report { verdict, found, conclusion, steps, manifests }
 }
 
-fn delete_fence(facts: &Facts, tools: &Tools) -> Vec<String> {
+pub fn delete_fence(facts: &Facts, tools: &Tools) -> Vec<String> {
     let delete = |it: &Value| {
         format!("{} delete {} {}", tools.kubectl(), text(&it["kind"]).to_lowercase(), word(name(it)))
     };
     facts.fence.iter().rev().map(delete).collect()
 }
 
-fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Result<Outcome, String> {
-    let cluster = facts.cluster().ok_or_else(|| {
-        format!(
-            "it is gone, and so is GarageCluster {}; apply the manifests of one of them again",
-            facts.site
-        )
-    })?;
-    if direction == Direction::Back {
-        return Err("it is gone, so there is no way back by this command".to_owned());
-    }
-    let is_proven =
-        condition(cluster, ConditionType::FullyReplicated.as_str()).is_some_and(|it| it["status"] == "True");
-    let verify = tools.plugin(&format!("verify -n {} {}", word(&facts.namespace), word(&facts.site)));
-    let steps = [
-        step(
-            "Request a first proof. It also gives each node what it has missed during its restart.",
-            Vec::from_iter((!is_proven).then_some(verify)),
-        ),
-        step(
-            "Once no tool can create the StatefulSet again, remove the policy that refuses its Pods, also from Git.",
-            delete_fence(facts, tools),
-        ),
-    ];
-    Ok((
-        Verdict::Complete,
-        "The move is complete.".to_owned(),
-        steps.into_iter().filter(|it| !it.commands.is_empty()).collect(),
-    ))
-}
-
-struct Plan<'a> {
-    facts: &'a Facts,
-    workload: Workload<'a>,
-    config: &'a Config,
-    members: Vec<Member<'a>>,
-    tools: &'a Tools,
+/// A StatefulSet that can be read, and where its nodes run.
+pub struct Plan<'a> {
+    pub facts: &'a Facts,
+    pub workload: Workload<'a>,
+    pub config: &'a Config,
+    pub members: Vec<Member<'a>>,
+    pub tools: &'a Tools,
 }
 
 impl Plan<'_> {
-    fn kubectl(&self) -> String {
+    pub fn kubectl(&self) -> String {
         self.tools.kubectl_in(&self.facts.namespace)
     }
 
-    fn installation(&self) -> Installation<'_> {
+    pub fn installation(&self) -> Installation<'_> {
         Installation::new(&self.facts.inventory, "garage", self.workload.set)
     }
 
@@ -168,7 +141,9 @@ impl Plan<'_> {
         checks::needs(workload, config, &spec, found);
         let waits = checks::garage(workload, members, found);
         *manifests = manifests::site(facts, &spec, members);
-        manifests.iter().for_each(|text| checks::manifests(text, found));
+        if let Some(text) = manifests {
+            checks::manifests(text, found);
+        }
 
         if members.iter().all(|it| it.node.is_none()) {
             found
@@ -213,11 +188,11 @@ impl Plan<'_> {
     }
 
     /// An old and a new Pod do not find each other if both have a new address.
-    fn connect(&self) -> Option<Instruction> {
+    pub fn connect(&self) -> Option<Instruction> {
         let running = || self.members.iter().filter_map(|it| Some((it, it.answer().ok()?)));
         let port = self.config.ports().find(|(name, _)| *name == "rpc")?.1;
         let (first, view) = running().next()?;
-        let dial = |(member, answer): (&Member<'_>, &super::garage::Answer)| {
+        let dial = |(member, answer): (&Member<'_>, &Answer)| {
             let address =
                 std::net::SocketAddr::new(text(&member.pod()?["status"]["podIP"]).parse().ok()?, port);
             self.garage(first, &format!("node connect {}", word(&format!("{}@{address}", answer.id))))
@@ -293,14 +268,14 @@ impl Plan<'_> {
         );
         let file = word(&format!("{}.yaml", facts.site));
         steps.push(step(
-            "Apply the manifests, and keep the file for Git. No member starts while its old Pod exists, but from now on, that Pod moves as soon as it is deleted.",
+            "Apply the manifests, and keep the file for Git. No member starts while its old Pod exists, but from now on, that Pod moves as soon as it is deleted. To undo this, use only --back.",
             vec![format!("{} > {file}", self.tools.plugin(&print)), format!("{} apply -f {file}", self.tools.kubectl())],
         ));
         steps
     }
 
     /// Keeps a GitOps tool from restoring the replicas, and from pruning what the site keeps.
-    fn suspend(&self) -> Option<Instruction> {
+    pub fn suspend(&self) -> Option<Instruction> {
         let GitOps { name: tool, protection: (key, value) } = self.installation().gitops?;
         let claims = self
             .members
@@ -310,6 +285,7 @@ impl Plan<'_> {
         let kept = services::of_old_pods(&self.workload)
             .into_iter()
             .chain(claims)
+            .chain(self.facts.inventory.namespaces.iter().filter(|it| name(it) == self.facts.namespace))
             .filter(|it| annotation(it, key) != Some(value));
         let kept: Vec<String> =
             kept.map(|it| word(&format!("{}/{}", text(&it["kind"]).to_lowercase(), name(it)))).collect();
@@ -319,7 +295,7 @@ impl Plan<'_> {
             kept.join(" ")
         );
         let what = format!(
-            "Suspend the StatefulSet in {tool} until the move is complete, and keep {tool} from pruning its Services and claims."
+            "Suspend the StatefulSet in {tool} until the move is complete, and keep {tool} from pruning its namespace, Services and claims."
         );
         Some(step(&what, Vec::from_iter((!kept.is_empty()).then_some(annotate))))
     }
@@ -360,172 +336,5 @@ impl Plan<'_> {
             ),
             commands,
         )
-    }
-
-    /// The StatefulSet goes last, so that these steps are printed until all have run.
-    fn finish(&self, found: &mut Findings) -> Outcome {
-        let (facts, kubectl) = (self.facts, self.kubectl());
-        let tag = ClusterId::new(facts.namespace.clone(), facts.site.clone(), "").cluster_tag();
-        if self.members.iter().any(|it| it.role().is_none_or(|role| !role.tags.contains(&tag))) {
-            found
-                .pending
-                .push("the operator has not added its tags to the roles yet, which moves no data".to_owned());
-            return waiting(Vec::new());
-        }
-        let installation = self.installation();
-        let hand_over = services::hand_over(&self.workload, self.config, &kubectl);
-        let mut steps = Vec::from_iter(self.suspend().filter(|it| !it.commands.is_empty()));
-        steps.extend((!hand_over.is_empty()).then(|| step("Keep the Services, and let them select only members that serve. There is no way back from here.", hand_over)));
-        let mut commands = Vec::new();
-        let what = match (installation.release, self.bystander()) {
-            (Some((_, own)), Some(other)) => format!(
-                "Remove the StatefulSet. Its Helm release {own} also contains {}, so take Garage out of that chart. Before that, set \
-                 helm.sh/resource-policy: keep on its Services and claims there.",
-                title(other)
-            ),
-            (Some(_), None) => {
-                commands.extend(installation.delete_records(self.tools));
-                let delete = |it: &Value| {
-                    let tool = if namespace(it).is_empty() {
-                        self.tools.kubectl()
-                    } else {
-                        self.tools.kubectl_in(namespace(it))
-                    };
-                    format!("{tool} delete {} {}", text(&it["kind"]).to_lowercase(), word(name(it)))
-                };
-                commands.extend(facts.permissions.iter().map(delete));
-                "Remove the release. Never run helm uninstall, which would delete its Services. They, its claims and any Ingress are now yours.".to_owned()
-            }
-            (None, _) => {
-                "Remove the StatefulSet. Do not delete its Services or claims with its manifests.".to_owned()
-            }
-        };
-        let sources = self.own_sources().filter(|_| self.bystander().is_none());
-        let sources = sources.map(|it| format!("{}/{}", text(&it["kind"]).to_lowercase(), name(it)));
-        let last: Vec<String> = [format!("statefulset/{}", facts.name)].into_iter().chain(sources).collect();
-        commands.push(format!("{kubectl} delete {}", words(last.iter().map(String::as_str))));
-        steps.push(step(&what, commands));
-        steps.extend(installation.gitops.map(|GitOps { name: tool, .. }| {
-            let what = format!("In Git, replace the old installation with the manifests, the copied Secrets and the Services that you keep. Only then resume {tool}.");
-            step(&what, Vec::new())
-        }));
-        next(steps)
-    }
-
-    /// The configuration and the RPC secret, if they are part of the Helm release. Applications may use its tokens.
-    fn own_sources(&self) -> impl Iterator<Item = &Value> {
-        let rpc = self.workload.secret(&SECRETS[0], self.config).ok().flatten();
-        let object = |source: Source<'_>| match source {
-            Source::Entry(kind, name, _) => self.facts.get(kind, name),
-            Source::Literal(_) => None,
-        };
-        let is_only_ours = |it: &&Value| {
-            release(it).is_some()
-                && release(it) == release(self.workload.set)
-                && it["data"].as_object().is_some_and(|data| data.len() == 1)
-        };
-        self.workload.config_source().into_iter().chain(rpc).filter_map(object).filter(is_only_ours)
-    }
-
-    /// Another workload of the Helm release.
-    fn bystander(&self) -> Option<&Value> {
-        let (set, all) =
-            (self.workload.set, self.facts.inventory.bystanders.iter().chain(&self.facts.objects));
-        let mut workloads =
-            all.filter(|it| ["Deployment", "StatefulSet"].contains(&text(&it["kind"])) && *it != set);
-        workloads.find(|it| release(it).is_some() && release(it) == release(set))
-    }
-
-    /// The lowest ordinal returns first, because a StatefulSet starts its Pods in order.
-    fn back(&self, found: &mut Findings) -> Outcome {
-        let (facts, kubectl, set) = (self.facts, self.kubectl(), word(&self.facts.name));
-        if let Some(service) = facts.all("Service").find(|it| {
-            let is_taken = label_of(it, label::CLUSTER) == Some(&facts.site)
-                && self.workload.set["spec"]["serviceName"] == name(it);
-            is_taken
-                || label_of(it, label::CLUSTER).is_none()
-                    && !it["spec"]["selector"][label::API_SERVING].is_null()
-        }) {
-            found.blockers.push(format!("Service {} was handed over, and would not reach the old Pods; restore its selector, or finish the move", name(service)));
-            return blocked();
-        }
-        let waits = checks::garage(&self.workload, &self.members, found);
-        let delete = |nodes: &[&Value]| {
-            format!(
-                "{kubectl} delete garagenodes.{GROUP} {} --cascade=foreground",
-                words(nodes.iter().map(|it| name(it)))
-            )
-        };
-        // A member that does not run is the one to bring back, whatever else is wrong.
-        let moved = || self.members.iter().filter(|it| it.old.is_none_or(is_deleted));
-        let is_down = |member: &&Member<'_>| member.answer().is_err();
-        let Some(member) = moved().find(is_down).or_else(|| moved().next().filter(|_| waits.is_empty()))
-        else {
-            found.pending = waits;
-            return if found.pending.is_empty() {
-                self.clean_up()
-            } else {
-                waiting(self.connect().into_iter().collect())
-            };
-        };
-        // The StatefulSet starts no Pod while one with a lower ordinal is refused.
-        if moved().any(|it| it.ordinal < member.ordinal)
-            && self.workload.set["spec"]["podManagementPolicy"] != "Parallel"
-        {
-            found.blockers.push(format!("member {} is down, and its Pod can return only after those before it, which would stop a second node; start that member first", member.node_name()));
-        }
-        if !found.blockers.is_empty() {
-            return blocked();
-        }
-        let waiting = self.members.iter().filter(|it| it.ordinal <= member.ordinal);
-        let nodes: Vec<&Value> = waiting
-            .filter(|it| it.old.is_some() || it.ordinal == member.ordinal)
-            .filter_map(|it| it.node)
-            .collect();
-        let replicas = self
-            .members
-            .iter()
-            .filter(|it| it.old.is_some())
-            .map(|it| it.ordinal)
-            .chain([member.ordinal])
-            .max()
-            .unwrap_or_default()
-            + 1;
-        let mut commands = Vec::from_iter((!nodes.is_empty()).then(|| delete(&nodes)));
-        commands.push(format!("{kubectl} scale statefulset {set} --replicas={replicas}"));
-        // After refused Pods, the StatefulSet would try again only after minutes, unless it changes.
-        if self.workload.set["spec"]["replicas"] == replicas {
-            commands.push(format!(
-                "{kubectl} annotate --overwrite statefulset {set} {GROUP}/returning={}",
-                member.ordinal
-            ));
-        }
-        next(vec![step(
-            &format!(
-                "Give the claims of {} back to Pod {}. Its role stays.",
-                member.node_name(),
-                member.old_name()
-            ),
-            commands,
-        )])
-    }
-
-    fn clean_up(&self) -> Outcome {
-        let (facts, kubectl) = (self.facts, self.kubectl());
-        let nodes = self
-            .members
-            .iter()
-            .filter_map(|it| it.node)
-            .map(|it| format!("garagenodes.{GROUP}/{}", name(it)));
-        let cluster = facts.cluster().map(|it| format!("garageclusters.{GROUP}/{}", name(it)));
-        let objects: Vec<String> = nodes.chain(cluster).collect();
-        let delete = (!objects.is_empty()).then(|| {
-            format!("{kubectl} delete {} --cascade=foreground", words(objects.iter().map(String::as_str)))
-        });
-        let commands: Vec<String> = delete.into_iter().chain(delete_fence(facts, self.tools)).collect();
-        if commands.is_empty() {
-            return (Verdict::Complete, "The StatefulSet runs every node.".to_owned(), Vec::new());
-        }
-        next(vec![step("Remove the manifests, also from Git. The claims stay.", commands)])
     }
 }

@@ -220,6 +220,17 @@ fn a_file_with_a_byte_order_mark_and_windows_line_ends_gives_the_same_manifests(
 #[case::rollout(|it: &mut Facts| it.set.as_mut().unwrap()["status"]["updateRevision"] = "new".into(), "finish or revert that rollout")]
 #[case::other_name(|it: &mut Facts| it.site = "store".into(), "which the members cannot have")]
 #[case::other_port(|it: &mut Facts| edit(it, "Service", "garage", &json!({"spec": {"ports": [{"port": 80, "targetPort": 3900}]}})), "would lose its port 80")]
+#[case::rewritten_secret(|it: &mut Facts| {
+    let write = json!({"time": "2031-01-01T00:00:00Z", "fieldsV1": {"f:data": {}}});
+    edit(it, "Secret", "rpc", &json!({"metadata": {"managedFields": [write]}}));
+}, "may run with another RPC secret")]
+#[case::expanded_token(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["env"] = json!([{"name": "GARAGE_ADMIN_TOKEN", "value": "$(TOKEN)"}]), "comes from no Secret")]
+#[case::token_of_a_config_map(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["env"] = json!([{"name": "GARAGE_ADMIN_TOKEN", "valueFrom": {}}]), "comes from no Secret")]
+#[case::headless_route(|it: &mut Facts| {
+    it.objects.push(object("Service", "garage-headless", it.get("Service", "garage").unwrap().clone()));
+    edit(it, "Service", "garage-headless", &json!({"spec": {"clusterIP": "None"}}));
+    it.objects.push(object("Ingress", "s3", json!({"spec": {"defaultBackend": {"service": {"name": "garage-headless"}}}})));
+}, "keeps only the port for RPC")]
 #[case::named_route(|it: &mut Facts| {
     let backend = json!({"service": {"name": "garage", "port": {"name": "s3-api"}}});
     it.objects.push(object("Ingress", "s3", json!({"spec": {"defaultBackend": backend}})));
@@ -258,7 +269,7 @@ fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_wor
     let mut facts = applied();
     (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
     answers(&mut facts, |it| {
-        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()))
+        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()));
     });
     let release = json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "all", "meta.helm.sh/release-namespace": "objects"}}});
     json_patch::merge(facts.set.as_mut().unwrap(), &release);
@@ -279,7 +290,8 @@ fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_wor
 #[test]
 fn the_way_back_returns_one_pod_at_a_time_in_the_order_of_the_stateful_set() {
     let mut facts = applied();
-    [1, 2].into_iter().for_each(|ordinal| move_member(&mut facts, ordinal));
+    move_member(&mut facts, 1);
+    move_member(&mut facts, 2);
     let (_, text) = run(&facts, Direction::Back);
     assert!(
         text.contains("garage-node-0 garage-node-1 --cascade") && text.contains("--replicas=2"),
@@ -288,6 +300,55 @@ fn the_way_back_returns_one_pod_at_a_time_in_the_order_of_the_stateful_set() {
     stop(&mut facts, "garage-node-2-0");
     let (verdict, text) = run(&facts, Direction::Back);
     assert!(verdict == Verdict::Blocked && text.contains("would stop a second node"), "{text}");
+}
+
+#[test]
+fn there_is_no_way_back_after_a_service_was_handed_over() {
+    let mut facts = applied();
+    facts.inventory.clusters[0]["metadata"]["creationTimestamp"] = "2031-01-02T00:00:00Z".into();
+    for (created, verdict) in
+        [("2031-01-03T00:00:00Z", Verdict::Ready), ("2031-01-01T00:00:00Z", Verdict::Blocked)]
+    {
+        edit(
+            &mut facts,
+            "Service",
+            "garage",
+            &json!({"metadata": {"creationTimestamp": created, "labels": {label::CLUSTER: "garage"}}}),
+        );
+        assert_eq!(run(&facts, Direction::Back).0, verdict);
+    }
+}
+
+#[test]
+fn a_move_is_not_complete_only_because_its_stateful_set_is_missing() {
+    let mut facts = applied();
+    facts.set = None;
+    answers(&mut facts, |it| {
+        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()))
+    });
+    for (ordinal, verdict) in (0..).zip([Verdict::Blocked, Verdict::Blocked, Verdict::Complete]) {
+        move_member(&mut facts, ordinal);
+        assert_eq!(run(&facts, Direction::Here).0, verdict);
+    }
+    stop(&mut facts, "garage-node-1-0");
+    assert_eq!(run(&facts, Direction::Here).0, Verdict::Blocked);
+}
+
+#[test]
+fn a_chart_that_argo_cd_renders_keeps_its_namespace_and_not_its_service_account() {
+    let mut facts = chart();
+    let labels = json!({label::APP_MANAGED_BY: "Helm", "argocd.argoproj.io/instance": "garage"});
+    facts.set.as_mut().unwrap()["metadata"]["labels"] = labels;
+    spec(&mut facts)["template"]["spec"]["serviceAccountName"] = "garage".into();
+    facts.inventory.namespaces = vec![object("Namespace", "objects", json!({}))];
+    let (_, text) = run(&facts, Direction::Here);
+    assert!(
+        ["namespace/objects", "service/garage", "persistentvolumeclaim/data-garage-2"]
+            .iter()
+            .all(|it| text.contains(it)),
+        "{text}"
+    );
+    assert!(documents(&facts)[2]["spec"]["serviceAccountName"].is_null());
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use base64::Engine as _;
+use holdfast_crds::names::label;
 use holdfast_crds::text::version::repository;
 use holdfast_reconciler::site::render::labels::is_reserved;
 use serde_json::{Map, Value};
@@ -10,7 +11,7 @@ use serde_json::{Map, Value};
 use super::config::{Config, is_placeholder, set};
 use super::facts::Facts;
 use crate::migrate::checks::Findings;
-use crate::migrate::inventory::{items, name, text};
+use crate::migrate::inventory::{items, label_of, name, text};
 
 /// One of Garage's secrets.
 pub struct Kind {
@@ -227,7 +228,9 @@ impl<'a> Workload<'a> {
         let file = self.literal(&format!("{}_FILE", kind.variable));
         let source =
             match (self.variable(self.garage, kind.variable), file, config.get(kind.setting).as_str()) {
+                (Some(Source::Literal(text)), ..) if is_placeholder(text) => None,
                 (Some(source), ..) => Some(source),
+                _ if items(&self.garage["env"]).any(|it| it["name"] == kind.variable) => None,
                 (None, Some(path), _) => self.file(path),
                 (None, None, Some(text)) if is_placeholder(text) => {
                     // The chart replaces `__RPC_SECRET_REPLACE__` with the variable `RPC_SECRET`.
@@ -289,10 +292,13 @@ impl<'a> Workload<'a> {
             filtered(&self.set["spec"]["template"]["metadata"]["annotations"], |key| !is_stamp(key));
         // The ServiceAccount of a release goes with it.
         let account = &pod["serviceAccountName"];
-        let is_removed = facts
-            .permissions
-            .iter()
-            .any(|it| it["kind"] == "ServiceAccount" && it["metadata"]["name"] == *account);
+        let is_of_chart =
+            label_of(self.set, label::APP_MANAGED_BY) == Some("Helm") && *account == *facts.name;
+        let is_removed = is_of_chart
+            || facts
+                .permissions
+                .iter()
+                .any(|it| it["kind"] == "ServiceAccount" && it["metadata"]["name"] == *account);
         let is_kept = |it: &&Value| VARIABLES.contains(&text(&it["name"]));
         let fields = [
             ("image", garage["image"].clone()),

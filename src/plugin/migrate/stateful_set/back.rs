@@ -1,0 +1,106 @@
+//! The way back to the StatefulSet. Pure.
+
+use holdfast_crds::names::{GROUP, label};
+use serde_json::Value;
+
+use super::checks;
+use super::members::Member;
+use super::steps::{Outcome, Plan, blocked, delete_fence, next, waiting};
+use crate::migrate::Verdict;
+use crate::migrate::checks::Findings;
+use crate::migrate::inventory::{is_deleted, label_of, name, text};
+use crate::migrate::steps::{step, word, words};
+
+impl Plan<'_> {
+    /// The lowest ordinal returns first, because a StatefulSet starts its Pods in order.
+    pub fn back(&self, found: &mut Findings) -> Outcome {
+        let (facts, kubectl, set) = (self.facts, self.kubectl(), word(&self.facts.name));
+        let created = |it: &Value| text(&it["metadata"]["creationTimestamp"]).to_owned();
+        if let Some(service) = facts.all("Service").find(|it| {
+            let is_taken = label_of(it, label::CLUSTER) == Some(&facts.site)
+                && facts.cluster().is_none_or(|cluster| created(it) < created(cluster));
+            is_taken
+                || label_of(it, label::CLUSTER).is_none()
+                    && !it["spec"]["selector"][label::API_SERVING].is_null()
+        }) {
+            found.blockers.push(format!("Service {} was handed over, and would not reach the old Pods; restore its selector, or finish the move", name(service)));
+            return blocked();
+        }
+        let waits = checks::garage(&self.workload, &self.members, found);
+        let delete = |nodes: &[&Value]| {
+            format!(
+                "{kubectl} delete garagenodes.{GROUP} {} --cascade=foreground",
+                words(nodes.iter().map(|it| name(it)))
+            )
+        };
+        // A member that does not run is the one to bring back, whatever else is wrong.
+        let moved = || self.members.iter().filter(|it| it.old.is_none_or(is_deleted));
+        let is_down = |member: &&Member<'_>| member.answer().is_err();
+        let Some(member) = moved().find(is_down).or_else(|| moved().next().filter(|_| waits.is_empty()))
+        else {
+            found.pending = waits;
+            return if found.pending.is_empty() {
+                self.clean_up()
+            } else {
+                waiting(self.connect().into_iter().collect())
+            };
+        };
+        // The StatefulSet starts no Pod while one with a lower ordinal is refused.
+        if moved().any(|it| it.ordinal < member.ordinal) {
+            found.blockers.push(format!("member {} is down, and its Pod can return only after those before it, which would stop a second node; start that member first", member.node_name()));
+        }
+        if !found.blockers.is_empty() {
+            return blocked();
+        }
+        let waiting = self.members.iter().filter(|it| it.ordinal <= member.ordinal);
+        let nodes: Vec<&Value> = waiting
+            .filter(|it| it.old.is_some() || it.ordinal == member.ordinal)
+            .filter_map(|it| it.node)
+            .collect();
+        let replicas = self
+            .members
+            .iter()
+            .filter(|it| it.old.is_some())
+            .map(|it| it.ordinal)
+            .chain([member.ordinal])
+            .max()
+            .unwrap_or_default()
+            + 1;
+        let mut commands = Vec::from_iter((!nodes.is_empty()).then(|| delete(&nodes)));
+        commands.push(format!("{kubectl} scale statefulset {set} --replicas={replicas}"));
+        // After refused Pods, the StatefulSet would try again only after minutes, unless it changes.
+        if self.workload.set["spec"]["replicas"] == replicas {
+            commands.push(format!(
+                "{kubectl} annotate --overwrite statefulset {set} {GROUP}/returning={}",
+                member.ordinal
+            ));
+        }
+        next(vec![step(
+            &format!(
+                "Give the claims of {} back to Pod {}. Its role stays.",
+                member.node_name(),
+                member.old_name()
+            ),
+            commands,
+        )])
+    }
+
+    fn clean_up(&self) -> Outcome {
+        let (facts, kubectl) = (self.facts, self.kubectl());
+        let nodes = self
+            .members
+            .iter()
+            .filter_map(|it| it.node)
+            .map(|it| format!("garagenodes.{GROUP}/{}", name(it)));
+        let cluster = facts.cluster().map(|it| format!("garageclusters.{GROUP}/{}", name(it)));
+        let objects: Vec<String> = nodes.chain(cluster).collect();
+        let delete = (!objects.is_empty()).then(|| {
+            format!("{kubectl} delete {} --cascade=foreground", words(objects.iter().map(String::as_str)))
+        });
+        let commands: Vec<String> = delete.into_iter().chain(delete_fence(facts, self.tools)).collect();
+        if commands.is_empty() {
+            return (Verdict::Complete, "The StatefulSet runs every node.".to_owned(), Vec::new());
+        }
+        next(vec![step("Remove the manifests, also from Git. The claims stay.", commands)])
+    }
+}
