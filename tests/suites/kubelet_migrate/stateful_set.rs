@@ -253,7 +253,6 @@ async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
     })
     .await?;
     let_pass(Duration::from_secs(20)).await;
-    println!("{}", admin.kubectl("get garagecluster garage -o jsonpath={.status.conditions}").await?);
     assert_eq!(release.pods().await?, "garage-0 garage-1 garage-2");
     assert_eq!(release.migrate(&["--verify"]).await?.0, Some(3));
     *SCENARIO.lock().await = Some((release, nodes));

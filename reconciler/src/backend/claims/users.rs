@@ -50,20 +50,22 @@ pub(crate) fn find(view: &KubernetesView, all: Result<&[Pod], &String>) -> BTree
             Ok(all) => all,
             Err(why) => return Some(format!("another Pod may use its claims ({why})")),
         };
+        let moves_in = moved_in::expected(view, name).is_some();
         let may_run = |pod: &&Pod| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
             // N175: a Pod that waits for a Node would run the same identity.
-            (pods::node_name(pod).is_some() || moved_in::expected(view, name).is_some())
-                && !matches!(phase, Some("Succeeded" | "Failed"))
+            (pods::node_name(pod).is_some() || moves_in) && !matches!(phase, Some("Succeeded" | "Failed"))
         };
         all.iter().filter(may_run).filter(|pod| pods::garage_node(pod) != Some(name)).find_map(|pod| {
             let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
             let mut used = volumes.filter_map(|it| Some(&it.persistent_volume_claim.as_ref()?.claim_name));
             let claim = used.find(|claim| claims.contains(claim))?;
-            Some(format!(
-                "Pod {} uses its claim {claim}; wait until that Pod has ended, or delete it",
-                pod.name_any()
-            ))
+            let next = if moves_in {
+                "`kubectl holdfast migrate --statefulset` says when to stop it"
+            } else {
+                "wait until that Pod has ended, or delete it"
+            };
+            Some(format!("Pod {} uses its claim {claim}; {next}", pod.name_any()))
         })
     };
     unattended(view)

@@ -306,7 +306,7 @@ impl Plan<'_> {
             self.facts.garage()?.peers.iter().filter(|it| it.is_up).map(|it| it.metadata_partition);
         if !disks.all(|disk| disk.is_some_and(|it| it.available > it.total / 2)) {
             found.warnings.push(
-                "a metadata disk is more than half full, so the steps take no snapshot; have a backup"
+                "a metadata disk is not known to be half empty, so the steps take no snapshot; have a backup"
                     .to_owned(),
             );
             return None;
