@@ -221,10 +221,12 @@ pub fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findi
         unseen.map(|(viewer, other)| format!("Pod {} is not connected to Pod {}", pod(viewer), pod(other))),
     );
     let unserved = answers().filter(|(it, _)| it.old.is_none() && !it.serves());
-    waits.extend(
-        unserved
-            .map(|(it, _)| format!("the operator does not send clients to member {} yet", it.node_name())),
-    );
+    waits.extend(unserved.map(|(it, _)| {
+        format!(
+            "the operator does not count member {} as serving yet, which can take five minutes",
+            it.node_name()
+        )
+    }));
     waits
 }
 
