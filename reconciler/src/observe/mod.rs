@@ -10,6 +10,7 @@ pub mod fetch;
 pub mod garage;
 pub mod kubernetes;
 pub mod locality;
+pub(crate) mod majority;
 mod other_sites;
 pub(crate) mod peers;
 

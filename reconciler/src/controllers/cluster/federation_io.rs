@@ -10,8 +10,7 @@ use super::{Error, Shared, events, remote_io};
 use crate::garage::Client;
 use crate::garage::ledger::Stored;
 use crate::node_names::Places;
-use crate::observe::{Observation, evaluate};
-use crate::operations::disruption::majority;
+use crate::observe::{Observation, evaluate, majority};
 use crate::operations::federation::{Decision, Sources, Survey, Write};
 use crate::site_objects::load;
 

@@ -9,8 +9,7 @@ use holdfast_crds::reports::status::Time;
 
 use super::report::Findings;
 use crate::observe::kubernetes::is_of_gateway;
-use crate::observe::{Observation, Role, evaluate};
-use crate::operations::disruption::majority;
+use crate::observe::{Observation, Role, evaluate, majority};
 use crate::operations::proof::Timings;
 use crate::site::pods;
 

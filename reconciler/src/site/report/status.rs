@@ -13,8 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::condition::is_failure;
 pub use crate::controller_runtime::status_merge::whole;
-use crate::observe::{BlockError, BlockErrors, Core, evaluate};
-use crate::operations::disruption::majority;
+use crate::observe::{BlockError, BlockErrors, Core, evaluate, majority};
 use crate::site::Input;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;

@@ -131,7 +131,7 @@ fn new_workers(garage: &mut GarageView) -> &mut Vec<Worker> {
     draining(it, 2);
     let core = it.core.as_mut().unwrap();
     let (trackers, state) = (core.history.trackers.as_mut().unwrap(), core.nodes[&id(NEW)].clone());
-    trackers.insert(id(0xc2), trackers[&id(NEW)].clone());
+    trackers.insert(id(0xc2), trackers[&id(NEW)]);
     core.nodes.insert(id(0xc2), state);
 }, false)]
 #[case::restarted_or_settles_by_itself(|it: &mut GarageView| new_workers(it)[1].consecutive_errors = 0, false)]
