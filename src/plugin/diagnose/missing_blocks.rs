@@ -78,7 +78,9 @@ pub async fn json_api(
     endpoint: &str,
     payload: &serde_json::Value,
 ) -> Result<Vec<u8>, String> {
-    garage.args(["json-api", endpoint, &payload.to_string()]).stdin(Stdio::null());
+    // Whether an endpoint takes `null` or `{}` depends on the version of Garage, but each accepts no payload.
+    let payload = (!payload.is_null()).then(|| payload.to_string());
+    garage.args(["json-api", endpoint]).args(payload).stdin(Stdio::null());
     let output = tokio::process::Command::from(garage).kill_on_drop(true).output();
     match tokio::time::timeout(DEADLINE, output).await {
         Ok(Ok(output)) if output.status.success() => Ok(output.stdout),

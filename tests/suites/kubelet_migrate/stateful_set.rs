@@ -113,8 +113,7 @@ impl Release {
     async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
         let report = eventually(words, async || {
             let (code, report) = self.migrate(flags).await?;
-            assert_eq!(code, Some(0), "{report}");
-            if report.contains(words) { Ok(report) } else { Err(report.into()) }
+            if code == Some(0) && report.contains(words) { Ok(report) } else { Err(report.into()) }
         })
         .await?;
         println!("{} {report}", jiff::Timestamp::now().strftime("%T"));
@@ -299,7 +298,7 @@ async fn three_members_move_with_their_identities_and_no_request_fails(bed: Arc<
     }
     release.finish().await?;
 
-    let (code, manifests) = release.migrate(&["--name", "garage", "--print", "buckets"]).await?;
+    let (code, manifests) = release.migrate(&["--print", "buckets"]).await?;
     assert_eq!(code, Some(0), "{manifests}");
     for command in manifests.lines().filter_map(|line| line.strip_prefix("#   ")) {
         bed.shell(command).await?;

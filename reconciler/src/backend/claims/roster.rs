@@ -289,6 +289,9 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                         format!("{member_name} has no Pod: the API server rejects it: {why}{next}"),
                     )
                 }
+                (None, Some(why)) if moved_in::expected(view, spec.name()).is_some() => {
+                    waits(format!("{member_name} has not moved in yet: {why}"))
+                }
                 (None, Some(why)) => unavailable(why),
                 (None, None) if member.has_workload => waits(format!("{member_name} has no Pod yet")),
                 (None, None) => waits(format!("{member_name} waits for its StatefulSet")),

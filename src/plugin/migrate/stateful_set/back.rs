@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::checks;
 use super::members::Member;
 use super::steps::{Outcome, Plan, blocked, delete_fence, next, waiting};
+use super::workload::SECRETS;
 use crate::migrate::Verdict;
 use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{is_deleted, label_of, name, text};
@@ -93,7 +94,9 @@ impl Plan<'_> {
             .filter_map(|it| it.node)
             .map(|it| format!("garagenodes.{GROUP}/{}", name(it)));
         let cluster = facts.cluster().map(|it| format!("garageclusters.{GROUP}/{}", name(it)));
-        let objects: Vec<String> = nodes.chain(cluster).collect();
+        let copies = SECRETS.iter().filter_map(|it| facts.get("Secret", &it.copy(&facts.site)));
+        let copies = copies.map(|it| format!("secret/{}", name(it)));
+        let objects: Vec<String> = nodes.chain(cluster).chain(copies).collect();
         let delete = (!objects.is_empty()).then(|| {
             format!("{kubectl} delete {} --cascade=foreground", words(objects.iter().map(String::as_str)))
         });
@@ -101,6 +104,9 @@ impl Plan<'_> {
         if commands.is_empty() {
             return (Verdict::Complete, "The StatefulSet runs every node.".to_owned(), Vec::new());
         }
-        next(vec![step("Remove the manifests, also from Git. The claims stay.", commands)])
+        next(vec![step(
+            "Remove the manifests, also from Git. The claims stay, as do any tags on the roles.",
+            commands,
+        )])
     }
 }

@@ -67,8 +67,8 @@ impl Facts {
         for resource in FENCE {
             facts.fence.extend(api.get_global(resource, &manifests::fence_name(&facts)).await?);
         }
-        facts.site = facts.site_name(api, site).await?;
         facts.inventory = Inventory::read(api).await?;
+        facts.site = facts.site_name(api, site).await?;
         if let Some(set) = facts.set.clone() {
             facts.read_sources(api, &set).await?;
         }
@@ -86,7 +86,7 @@ impl Facts {
         }
         let of_set =
             self.set.as_ref().map(|it| label_of(&it["spec"]["template"], label::APP_INSTANCE).unwrap_or(set));
-        if let Some(site) = chosen.or(asked).or(of_set) {
+        if let Some(site) = chosen.or(asked).or(of_set).or_else(|| self.site_with_its_claims()) {
             return Ok(site.to_owned());
         }
         if api.get_json(Resource("apps/v1", "DaemonSet", "daemonsets"), Some(namespace), set).await?.is_some()
@@ -97,11 +97,22 @@ impl Facts {
             return Err(Failure::with(code::ACT, why));
         }
         let others: Vec<&str> = self.all("StatefulSet").map(name).collect();
-        let why = format!(
-            "namespace {namespace} has no StatefulSet {set}, only [{}]. If it has moved, name its GarageCluster with --name",
-            others.join(", ")
-        );
+        let next = if others.is_empty() {
+            "select its namespace with -n".to_owned()
+        } else {
+            format!("it has {}. If it has moved, name its GarageCluster with --name", others.join(", "))
+        };
+        let why = format!("namespace {namespace} has no StatefulSet {set}; {next}");
         Err(Failure::with(code::NOTHING, why))
+    }
+
+    /// The GarageCluster whose member has the first claim of the StatefulSet.
+    fn site_with_its_claims(&self) -> Option<&str> {
+        let has_claim = |node: &&Value| {
+            let claim = text(&node["spec"]["storage"]["metadata"]["existingClaim"]);
+            namespace(node) == self.namespace && claim.ends_with(&format!("-{}-0", self.name))
+        };
+        self.inventory.nodes.iter().find(has_claim)?["spec"]["clusterRef"]["name"].as_str()
     }
 
     async fn read_sources(&mut self, api: &Cluster, set: &Value) -> Result<(), Failure> {

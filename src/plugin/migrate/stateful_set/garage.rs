@@ -52,6 +52,7 @@ pub struct Disk {
 pub struct Peer {
     pub id: NodeId,
     pub is_up: bool,
+    pub last_seen_secs_ago: Option<u64>,
     pub metadata_partition: Option<Disk>,
 }
 
@@ -68,8 +69,9 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Garage shows a node as up for over a minute after its connection has died, but hears from a live one every 16 seconds.
     pub fn sees(&self, id: NodeId) -> bool {
-        self.peers.iter().any(|it| it.id == id && it.is_up)
+        self.peers.iter().any(|it| it.id == id && it.is_up && it.last_seen_secs_ago <= Some(20))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The last steps, which remove the old installation once every node has moved. Pure.
 
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason};
 use serde_json::Value;
 
 use super::facts::Facts;
@@ -38,13 +38,13 @@ pub fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Resu
             facts.site
         ));
     }
-    let is_proven =
-        condition(cluster, ConditionType::FullyReplicated.as_str()).is_some_and(|it| it["status"] == "True");
+    let is_requested = condition(cluster, ConditionType::FullyReplicated.as_str())
+        .is_some_and(|it| it["reason"] != FullyReplicatedReason::NotVerified.as_str());
     let verify = tools.plugin(&format!("verify -n {} {}", word(&facts.namespace), word(&facts.site)));
     let steps = [
         step(
             "Request a first proof. It also gives each node what it has missed during its restart.",
-            Vec::from_iter((!is_proven).then_some(verify)),
+            Vec::from_iter((!is_requested).then_some(verify)),
         ),
         step(
             "Once no tool can create the StatefulSet again, remove the policy that refuses its Pods, also from Git.",

@@ -149,7 +149,7 @@ fn check_ports(facts: &Facts, config: &Config, service: &Value, found: &mut Find
     }
     if service["spec"]["type"].as_str().is_some_and(|it| it != "ClusterIP") {
         found.warnings.push(format!(
-            "{title} is reachable from outside the cluster, and gets the port of the Admin API in the last step; block that port there"
+            "{title} is reachable from outside the cluster, and gets the port of the Admin API in the last step. To avoid that, first move its outside clients to a Service of another name, and give this one the type ClusterIP"
         ));
     }
 }

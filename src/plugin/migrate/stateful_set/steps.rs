@@ -162,13 +162,7 @@ impl Plan<'_> {
         found.pending.extend(waits);
         found.pending.extend(self.operator_lacks());
         if !found.pending.is_empty() {
-            let ready =
-                facts.cluster().and_then(|it| condition(it, ConditionType::NodeLocalPoolsReady.as_str()));
-            found.pending.extend(
-                ready
-                    .filter(|it| it["status"] != "True")
-                    .map(|it| format!("the operator says: {}", text(&it["message"]))),
-            );
+            found.pending.extend(self.operator_says());
             return waiting(self.connect().into_iter().collect());
         }
         members
@@ -185,6 +179,17 @@ impl Plan<'_> {
         let unprepared =
             self.members.iter().find(|it| self.facts.get("StatefulSet", &it.node_name()).is_none());
         unprepared.map(|it| format!("the operator has not prepared member {} yet", it.node_name()))
+    }
+
+    /// What the operator reports, apart from the members that wait for their old Pods.
+    fn operator_says(&self) -> Option<String> {
+        let ready = condition(self.facts.cluster()?, ConditionType::NodeLocalPoolsReady.as_str())?;
+        let is_expected = |part: &str| {
+            ["moved in", "migrate --statefulset", "until its move"].iter().any(|it| part.contains(it))
+        };
+        let parts: Vec<&str> = text(&ready["message"]).split("; ").filter(|it| !is_expected(it)).collect();
+        (ready["status"] != "True" && !parts.is_empty())
+            .then(|| format!("the operator says: {}", parts.join("; ")))
     }
 
     /// An old and a new Pod do not find each other if both have a new address.
@@ -319,7 +324,9 @@ impl Plan<'_> {
 
     fn stop(&self, member: &Member<'_>) -> Instruction {
         let clients = match (self.factor(), self.config.get("consistency_mode").as_str()) {
-            (1, _) => " Clients fail until it runs.",
+            (1, _) => {
+                " Clients fail until it runs. Stop those that write first, or a proof can report the blocks of an interrupted upload as missing."
+            }
             (2, None | Some("consistent" | "degraded")) => " Writes fail until it runs.",
             _ => "",
         };

@@ -124,6 +124,10 @@ fn answers(facts: &mut Facts, change: fn(&mut Answer)) {
     facts.answers.values_mut().flatten().for_each(change);
 }
 
+fn add_tags(answer: &mut Answer) {
+    answer.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()));
+}
+
 fn stop(facts: &mut Facts, pod: &str) -> Option<Result<Answer, String>> {
     facts.objects.retain(|it| name(it) != pod);
     facts.answers.remove(pod)
@@ -252,6 +256,7 @@ fn what_the_move_cannot_keep_is_named_before_any_step(#[case] change: fn(&mut Fa
 #[case::restored_claim(|it: &mut Facts| edit(it, "PersistentVolumeClaim", "meta-garage-0", &json!({"metadata": {"uid": "new"}})), "has no annotation")]
 #[case::on_its_way(|it: &mut Facts| drop(stop(it, "garage-2")), "member garage-node-2 does not run yet")]
 #[case::apart(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[1].is_up = false); }, "node connect")]
+#[case::dead_connection(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[2].last_seen_secs_ago = Some(36)); }, "is not connected")]
 #[case::evicted_early(|it: &mut Facts| move_member(it, 0), "--replicas=2")]
 #[case::without_tags(|it: &mut Facts| (0..3).for_each(|ordinal| move_member(it, ordinal)), "has not added its tags")]
 fn a_pod_is_stopped_only_while_everything_else_is_in_place(
@@ -268,9 +273,7 @@ fn a_pod_is_stopped_only_while_everything_else_is_in_place(
 fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_workloads() {
     let mut facts = applied();
     (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
-    answers(&mut facts, |it| {
-        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()));
-    });
+    answers(&mut facts, add_tags);
     let release = json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "all", "meta.helm.sh/release-namespace": "objects"}}});
     json_patch::merge(facts.set.as_mut().unwrap(), &release);
     facts.inventory.helm_records =
@@ -323,9 +326,7 @@ fn there_is_no_way_back_after_a_service_was_handed_over() {
 fn a_move_is_not_complete_only_because_its_stateful_set_is_missing() {
     let mut facts = applied();
     facts.set = None;
-    answers(&mut facts, |it| {
-        it.layout.roles.iter_mut().for_each(|role| role.tags.push("cluster:garage/objects".to_owned()))
-    });
+    answers(&mut facts, add_tags);
     for (ordinal, verdict) in (0..).zip([Verdict::Blocked, Verdict::Blocked, Verdict::Complete]) {
         move_member(&mut facts, ordinal);
         assert_eq!(run(&facts, Direction::Here).0, verdict);
