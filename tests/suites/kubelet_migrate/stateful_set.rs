@@ -156,7 +156,7 @@ impl Release {
         Ok(())
     }
 
-    /// Removes the release, and checks that the roles, the Service and the objects have stayed.
+    /// Removes the release, and checks that the roles and the Service have stayed.
     async fn finish(&mut self) -> Result<()> {
         self.follow(&[], "Remove the release").await?;
         self.admin.kubectl("wait --for=jsonpath={.metadata.ownerReferences[0].kind}=GarageCluster service/garage service/garage-headless --timeout=5m").await?;
@@ -192,8 +192,7 @@ impl Release {
         let restarts = "get pods -l garage.rajsingh.info/node -o jsonpath={.items[*].status.containerStatuses[*].restartCount}";
         assert!(self.admin.kubectl(restarts).await?.split(' ').all(|it| it == "0"));
         self.follow(&["--verify"], "The move is complete").await?;
-        self.admin.use_generated_token().await?;
-        self.admin.read_back(&self.load).await
+        self.admin.use_generated_token().await
     }
 
     async fn stop_clients(&mut self) -> Result<()> {
@@ -218,7 +217,8 @@ pub async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) -> TestRe
     eventually("the member has a Pod", async || release.admin.kubectl("get pod garage-node-0-0").await)
         .await?;
     release.restore_replicas(1, "garage-0").await?;
-    release.finish().await
+    release.finish().await?;
+    release.admin.read_back(&release.load).await
 }
 
 async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
