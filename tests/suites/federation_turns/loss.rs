@@ -78,19 +78,16 @@ async fn read_back_without(federation: &Federation, admin: &Admin) -> Result<()>
     federation.wait_connected().await
 }
 
-/// The short form, which runs in the suite `federation_turns`.
+/// The short form, which runs in the suite `federation_turns`. It has no clients meanwhile.
 pub async fn a_follower_with_one_member_comes_back_with_its_key(bed: Arc<Bed>) -> TestResult {
     let federation @ Federation { south, .. } = Federation::get(&bed).await?;
-    let step = async {
-        declare_key(south).await?;
-        let (key, lost) = (key_id(south).await?, identities(south).await?);
-        destroy(south).await?;
-        rebuild(federation, south, &lost).await?;
-        declare_key(south).await?;
-        assert_eq!(key_id(south).await?, key);
-        Ok(())
-    };
-    federation.under_load(Box::pin(step)).await
+    declare_key(south).await?;
+    let (key, lost) = (key_id(south).await?, identities(south).await?);
+    destroy(south).await?;
+    rebuild(federation, south, &lost).await?;
+    declare_key(south).await?;
+    assert_eq!(key_id(south).await?, key);
+    federation.read_back(&*federation.load.lock().await).await
 }
 
 async fn a_follower_with_half_of_all_roles_comes_back_on_empty_disks(bed: Arc<Bed>) -> TestResult {
