@@ -77,7 +77,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         node::MOVED_IN,
         "`IDENTITY/UID`",
-        "GarageNode. Written by `kubectl holdfast migrate --statefulset`: the member takes over this identity from a Pod of another StatefulSet. It has no effect unless its metadata claim has this UID.",
+        "GarageNode. Written by `kubectl holdfast migrate --statefulset NAME`: the member takes over this identity from a Pod of another StatefulSet. It has no effect unless its metadata claim has this UID.",
     ),
     (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
     (

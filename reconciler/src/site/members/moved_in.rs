@@ -46,7 +46,7 @@ pub(crate) fn holds_layout(
     }
     let message = match core.layout.roles.keys().find(|id| !runs(**id)) {
         Some(id) => format!(
-            "the layout is not changed until every node has moved in, and {} has not; `kubectl holdfast migrate --statefulset` \
+            "the layout is not changed until every node has moved in, and {} has not; `kubectl holdfast migrate --statefulset NAME` \
              prints the next step",
             id.short()
         ),

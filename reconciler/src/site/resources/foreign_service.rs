@@ -75,7 +75,7 @@ pub(crate) fn pause(view: &KubernetesView) -> Option<Problem> {
     let message = format!(
         "this site starts no Pod, because {why}. The clients of another Garage could reach an empty one. Create the site under \
          another name or in another namespace, or remove that Service. To take that Garage over, use `kubectl holdfast migrate \
-         --statefulset`"
+         --statefulset NAME`"
     );
     Some(Problem::new(PoolsReason::ConfigurationInvalid, message))
 }

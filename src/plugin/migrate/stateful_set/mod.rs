@@ -1,4 +1,4 @@
-//! `kubectl holdfast migrate --statefulset`: moves a Garage that a StatefulSet runs, such as that of its Helm chart, to this
+//! `kubectl holdfast migrate --statefulset NAME`: moves a Garage that a StatefulSet runs, such as that of its Helm chart, to this
 //! operator (N176). It only reads, and derives the next step from what it finds.
 
 mod access;
