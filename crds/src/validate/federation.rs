@@ -10,7 +10,7 @@ fn slip(path: &[&str], message: String) -> Slip {
     Slip { path: path.iter().map(|key| (*key).to_owned()).collect(), message: ascii(message) }
 }
 
-/// Those that a GarageCluster shows by itself. It knows the zone of the Writer only from its status.
+/// Those that need no object but the GarageCluster. It knows the zone of the Writer only from its status.
 pub(crate) fn federation_slips(object: &Value) -> Vec<Slip> {
     let list = |value: &'_ Value| value.as_array().cloned().unwrap_or_default();
     let (spec, mut found) = (&object["spec"], Vec::new());

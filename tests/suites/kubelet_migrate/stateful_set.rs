@@ -27,6 +27,7 @@ pub fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, no_member_starts_while_its_old_pod_runs),
         test!(Soak, the_move_stops_after_one_member_and_goes_back),
+        test!(Soak, a_revert_during_the_move_starts_no_old_pod_beside_its_member),
         test!(Soak, three_members_move_with_their_identities_and_no_request_fails),
         test!(Soak, every_member_restarts_without_the_release),
         test!(Soak, a_disk_of_the_moved_site_is_replaced),
@@ -43,18 +44,22 @@ struct Release {
     layout: Value,
 }
 
+async fn install_chart(bed: &Bed, flags: &[&str]) -> Result<()> {
+    let (chart, values) =
+        (tools::workspace().join("tests/fixtures/stateful-set"), bed.root.join("release.json"));
+    let install = ["install", "garage", text(&chart), "--namespace=chart", "--values", text(&values)];
+    bed.helm(&[&install, flags].concat()).await?;
+    Ok(())
+}
+
 impl Release {
     async fn install(bed: &Arc<Bed>, members: usize, nodes: Value) -> Result<Self> {
         let mut site = Site::on_claims(assets::GARAGE);
         (site.namespace, site.name) = ("chart".to_owned(), "garage".to_owned());
         let admin = Admin { bed: bed.clone(), site };
         let values = json!({"members": members, "image": garage_image(assets::GARAGE), "shellImage": SHELL_IMAGE, "nodeSelector": nodes});
-        let (chart, file) =
-            (tools::workspace().join("tests/fixtures/stateful-set"), bed.root.join("release.json"));
-        std::fs::write(&file, values.to_string())?;
-        let flags =
-            ["--namespace=chart", "--create-namespace", "--wait", "--timeout=10m", "--values", text(&file)];
-        bed.helm(&[&["install", "garage", text(&chart)], &flags[..]].concat()).await?;
+        std::fs::write(bed.root.join("release.json"), values.to_string())?;
+        install_chart(bed, &["--create-namespace", "--wait", "--timeout=10m"]).await?;
 
         let garage = async |ordinal: usize, words: &str| {
             admin.kubectl(&format!("exec garage-{ordinal} -c garage -- /garage {words}")).await
@@ -109,13 +114,17 @@ impl Release {
         Ok((output.code, all))
     }
 
-    /// Waits for a report with steps that says these words, and runs its commands.
-    async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
-        let report = eventually(words, async || {
+    async fn wait_for_report(&self, flags: &[&str], words: &str) -> Result<String> {
+        eventually(words, async || {
             let (code, report) = self.migrate(flags).await?;
             if code == Some(0) && report.contains(words) { Ok(report) } else { Err(report.into()) }
         })
-        .await?;
+        .await
+    }
+
+    /// Waits for a report with steps that says these words, and runs its commands.
+    async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
+        let report = self.wait_for_report(flags, words).await?;
         println!("{} {report}", jiff::Timestamp::now().strftime("%T"));
         for command in commands(&report) {
             self.admin.bed.shell(&format!("cd {} && {command}", text(&self.admin.bed.root))).await?;
@@ -154,6 +163,67 @@ impl Release {
         .await?;
         assert_eq!(self.pods().await?, before);
         Ok(())
+    }
+
+    /// What the API server says to a Pod of the old StatefulSet with this ordinal and this claim, if it refuses that.
+    async fn refusal(&self, ordinal: usize, claim: &str) -> Option<String> {
+        let name = format!("garage-{ordinal}");
+        let labels = json!({
+            "app.kubernetes.io/name": "garage", "app.kubernetes.io/instance": "garage", "statefulset.kubernetes.io/pod-name": name,
+        });
+        let volumes = json!([{"name": "etc", "emptyDir": {}}, {"name": "meta", "persistentVolumeClaim": {"claimName": claim}}]);
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "chart", "labels": labels},
+            "spec": {"containers": [{"name": "garage", "image": SHELL_IMAGE}], "volumes": volumes},
+        });
+        let create = ["create", "--dry-run=server", "-f", "-"];
+        self.admin.bed.kubectl_with(&create, Some(&pod.to_string())).await.err().map(|why| why.to_string())
+    }
+
+    /// The policy with these words knows the member of this ordinal by its name and by its claim, and admits any other Pod.
+    async fn expect_refusals(&self, ordinal: usize, words: &str) -> Result<()> {
+        eventually("the old Pod is refused", async || {
+            for (ordinal, claim) in [(ordinal, "other"), (9, format!("meta-garage-{ordinal}").as_str())] {
+                let why = self.refusal(ordinal, claim).await;
+                if !why.as_ref().is_some_and(|it| it.contains(words)) {
+                    return Err(format!("garage-{ordinal} with {claim}: {why:?}").into());
+                }
+            }
+            Ok(())
+        })
+        .await?;
+        assert_eq!(self.refusal(9, "other").await, None);
+        Ok(())
+    }
+
+    /// Prunes the manifests and restores the old installation, as a revert in Git does. A finalizer stands for a slow end of the
+    /// Pod of this member.
+    async fn revert(&self, ordinal: usize, restore: impl Future<Output = Result<()>>) -> Result<()> {
+        let (admin, old) = (&self.admin, format!("garage-{ordinal}"));
+        let set_finalizers = async |finalizers: Value| {
+            let patch = json!({"metadata": {"finalizers": finalizers}});
+            admin.kubectl(&format!("patch pod garage-node-{ordinal}-0 --type=merge -p {patch}")).await
+        };
+        set_finalizers(json!(["example.org/slow"])).await?;
+        admin.bed.kubectl(&["delete", "-f", text(&admin.bed.root.join("garage.yaml"))]).await?;
+        self.expect_refusals(ordinal, "still has the identity").await?;
+        restore.await?;
+        let generation = admin.kubectl("get statefulset garage -o jsonpath={.metadata.generation}").await?;
+        admin.kubectl(&format!("wait --for=jsonpath={{.status.observedGeneration}}={generation} statefulset/garage --timeout=5m")).await?;
+        let pods = self.pods().await?;
+        assert!(!pods.split(' ').any(|it| it == old), "{pods}");
+
+        set_finalizers(Value::Null).await?;
+        let ask = format!("exec {old} -c garage -- /garage json-api GetClusterHealth");
+        eventually("the old Pod runs with its role", async || {
+            let health: Value = serde_json::from_str(&admin.kubectl(&ask).await?)?;
+            if health["storageNodes"] == self.layout["roles"].as_array().unwrap().len() {
+                Ok(())
+            } else {
+                Err(health.to_string().into())
+            }
+        })
+        .await
     }
 
     /// Removes the release, and checks that the roles and the Service have stayed.
@@ -213,12 +283,31 @@ pub async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) -> TestRe
     bed.apply(&claims::manifest("kn-1", SECOND)?).await?;
     let mut release = Release::install(&bed, 1, json!({"kubernetes.io/hostname": "kn-1"})).await?;
     release.follow(&[], "Apply the manifests").await?;
+    release.expect_refusals(0, "has taken over the identity").await?;
     assert!(release.follow(&[], "Stop Pod garage-0").await?.contains("Clients fail until it runs"));
     eventually("the member has a Pod", async || release.admin.kubectl("get pod garage-node-0-0").await)
         .await?;
     release.restore_replicas(1, "garage-0").await?;
     release.finish().await?;
-    release.admin.read_back(&release.load).await
+    release.admin.read_back(&release.load).await?;
+
+    let reinstall = async {
+        release
+            .admin
+            .kubectl("wait --for=delete service/garage service/garage-headless --timeout=5m")
+            .await?;
+        install_chart(&bed, &[]).await
+    };
+    release.revert(0, reinstall).await?;
+
+    // The policy that needs the CRD would refuse every old Pod once that is gone.
+    bed.kubectl(&["delete", "crd", "garagenodes.garage.rajsingh.info", "--timeout=5m"]).await?;
+    eventually("only the policy for Pods is left", async || {
+        let list = "get validatingadmissionpolicies,validatingadmissionpolicybindings -l garage.rajsingh.info/cluster -o name";
+        let left = release.admin.kubectl(list).await?;
+        if left.lines().map(|it| it.ends_with("-pods")).eq([true, true]) { Ok(()) } else { Err(left.into()) }
+    })
+    .await
 }
 
 async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
@@ -261,11 +350,7 @@ async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
 async fn the_move_stops_after_one_member_and_goes_back(_: Arc<Bed>) -> TestResult {
     let (mut release, nodes) = scenario().await?;
     release.follow(&[], "Stop Pod garage-2").await?;
-    eventually("the next step is due", async || {
-        let (_, report) = release.migrate(&[]).await?;
-        if report.contains("Stop Pod garage-1") { Ok(()) } else { Err(report.into()) }
-    })
-    .await?;
+    release.wait_for_report(&[], "Stop Pod garage-1").await?;
     assert_eq!(release.pods().await?, "garage-0 garage-1 garage-node-2-0");
     release.restore_replicas(3, "garage-2").await?;
     let conditions = release
@@ -284,6 +369,21 @@ async fn the_move_stops_after_one_member_and_goes_back(_: Arc<Bed>) -> TestResul
     let layout =
         release.admin.kubectl("exec garage-2 -c garage -- /garage json-api GetClusterLayout").await?;
     assert_eq!(serde_json::from_str::<Value>(&layout)?, release.layout);
+    release.stop_clients().await?;
+    *SCENARIO.lock().await = Some((release, nodes));
+    Ok(())
+}
+
+async fn a_revert_during_the_move_starts_no_old_pod_beside_its_member(_: Arc<Bed>) -> TestResult {
+    let (mut release, nodes) = scenario().await?;
+    release.load.run(PACE);
+    release.follow(&[], "Apply the manifests").await?;
+    release.follow(&[], "Stop Pod garage-2").await?;
+    release.wait_for_report(&[], "Stop Pod garage-1").await?;
+    let scale = async { release.admin.kubectl("scale statefulset garage --replicas=3").await.map(drop) };
+    release.revert(2, scale).await?;
+    release.follow(&["--back"], "Remove the manifests").await?;
+    assert_eq!(release.pods().await?, "garage-0 garage-1 garage-2");
     release.stop_clients().await?;
     *SCENARIO.lock().await = Some((release, nodes));
     Ok(())
@@ -351,7 +451,7 @@ async fn a_disk_of_the_moved_site_is_replaced(bed: Arc<Bed>) -> TestResult {
     let find = format!("find {} -type f -size +60k", claims::path(SECOND, "data"));
     assert_eq!(nodes.shell("kn-2", &find).await?.lines().count(), FIRST_OBJECTS);
 
-    // Git still has the manifests from before the replacement. The policy in them is harmless.
+    // Git still has the manifests from before the replacement.
     bed.kubectl(&["apply", "-f", text(&bed.root.join("garage.yaml"))]).await?;
     admin.prove().await?;
     admin.kubectl("wait --for=condition=NodeLocalPoolsReady garagecluster/garage --timeout=5m").await?;

@@ -3,10 +3,10 @@
 use holdfast_crds::names::{GROUP, label};
 use serde_json::Value;
 
-use super::checks;
 use super::members::Member;
-use super::steps::{Outcome, Plan, blocked, delete_fence, next, waiting};
+use super::steps::{Outcome, Plan, blocked, next, waiting};
 use super::workload::SECRETS;
+use super::{checks, fence};
 use crate::migrate::Verdict;
 use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{is_deleted, label_of, name, text};
@@ -26,6 +26,17 @@ impl Plan<'_> {
         }) {
             found.blockers.push(format!("Service {} was handed over, and would not reach the old Pods; restore its selector, or finish the move", name(service)));
             return blocked();
+        }
+        let is_ending = |it: &&Member<'_>| {
+            it.node.is_none() && facts.get("Pod", &format!("{}-0", it.node_name())).is_some()
+        };
+        if let Some(member) = self.members.iter().find(is_ending) {
+            found.pending.push(format!(
+                "Pod {}-0 has outlived its GarageNode, and Pod {} can start only once it is gone; delete it if it does not end",
+                member.node_name(),
+                member.old_name()
+            ));
+            return waiting(Vec::new());
         }
         let waits = checks::garage(&self.workload, &self.members, found);
         let delete = |nodes: &[&Value]| {
@@ -73,7 +84,7 @@ impl Plan<'_> {
         if self.workload.set["spec"]["replicas"] == replicas {
             commands.push(format!(
                 "{kubectl} annotate --overwrite statefulset {set} {GROUP}/returning={}",
-                member.ordinal
+                word(text(&self.workload.set["metadata"]["resourceVersion"]))
             ));
         }
         next(vec![step(
@@ -100,7 +111,7 @@ impl Plan<'_> {
         let delete = (!objects.is_empty()).then(|| {
             format!("{kubectl} delete {} --cascade=foreground", words(objects.iter().map(String::as_str)))
         });
-        let commands: Vec<String> = delete.into_iter().chain(delete_fence(facts, self.tools)).collect();
+        let commands: Vec<String> = delete.into_iter().chain(fence::delete(facts, self.tools)).collect();
         if commands.is_empty() {
             return (Verdict::Complete, "The StatefulSet runs every node.".to_owned(), Vec::new());
         }

@@ -178,7 +178,7 @@ fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> O
         .then(|| format!("GarageNode {node} has another zone or capacity than its role, which would move data; apply the manifests that this command prints"))
 }
 
-/// Checks the layout against the members. Returns what passes by itself, or once a node is back.
+/// Checks the layout against the members. Returns the problems that end with time, or once a node is back.
 pub fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findings) -> Vec<String> {
     let mut waits: Vec<String> = members.iter().filter_map(|it| it.answer().err()).collect();
     let Some(newest) = workload.facts.garage() else { return waits };

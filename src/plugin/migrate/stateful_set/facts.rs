@@ -7,7 +7,7 @@ use kube::api::ListParams;
 use serde_json::Value;
 
 use super::garage::{self, Answer, Process};
-use super::{manifests, workload};
+use super::{fence, workload};
 use crate::Failure;
 use crate::cli::Target;
 use crate::cluster::{Cluster, Resource};
@@ -39,7 +39,7 @@ pub struct Facts {
     pub objects: Vec<Value>,
     /// The metadata of the Helm release's ServiceAccounts and roles.
     pub permissions: Vec<Value>,
-    /// Those of the policy and its binding that exist.
+    /// Those of the policies and their bindings that exist.
     pub fence: Vec<Value>,
     /// What Garage says in each running Pod, by the name of the Pod.
     pub answers: BTreeMap<String, Result<Answer, String>>,
@@ -65,7 +65,9 @@ impl Facts {
         }
         facts.set = facts.get("StatefulSet", set).cloned();
         for resource in FENCE {
-            facts.fence.extend(api.get_global(resource, &manifests::fence_name(&facts)).await?);
+            for name in fence::names(&facts) {
+                facts.fence.extend(api.get_global(resource, &name).await?);
+            }
         }
         facts.inventory = Inventory::read(api).await?;
         facts.site = facts.site_name(api, site).await?;

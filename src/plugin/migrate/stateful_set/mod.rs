@@ -6,6 +6,7 @@ mod back;
 mod checks;
 mod config;
 mod facts;
+mod fence;
 mod garage;
 mod manifests;
 mod members;
@@ -42,8 +43,10 @@ pub struct Arguments {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Manifests {
-    /// The GarageCluster, its GarageNodes, and the policy that keeps the old Pods from returning
+    /// The GarageCluster and its GarageNodes
     Site,
+    /// The admission policies that keep the old Pods from returning; do not put them into Git
+    Policies,
     /// A GarageBucket and a GarageKey for each bucket and key, with deletionPolicy: Retain
     Buckets,
 }
@@ -72,7 +75,13 @@ pub async fn run(
         print(&render(&[], &report.found, &report.conclusion, &report.steps))?;
         return conclude(report.verdict, verify);
     }
-    match report.manifests.filter(|_| report.verdict != Verdict::Blocked) {
+    // The policies only protect, so a blocker does not withhold them.
+    let manifests = if arguments.print == Some(Manifests::Policies) {
+        fence::manifests(&facts)
+    } else {
+        report.manifests.filter(|_| report.verdict != Verdict::Blocked)
+    };
+    match manifests {
         Some(text) => print(&text),
         None if facts.set.is_none() => Err(Failure::with(
             code::NOTHING,

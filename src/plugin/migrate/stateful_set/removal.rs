@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::facts::Facts;
 use super::garage::Role;
 use super::services;
-use super::steps::{Outcome, Plan, delete_fence, next, waiting};
+use super::steps::{Outcome, Plan, next, waiting};
 use super::workload::{SECRETS, Source};
 use crate::migrate::checks::Findings;
 use crate::migrate::installation::{GitOps, release};
@@ -41,21 +41,18 @@ pub fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Resu
     let is_requested = condition(cluster, ConditionType::FullyReplicated.as_str())
         .is_some_and(|it| it["reason"] != FullyReplicatedReason::NotVerified.as_str());
     let verify = tools.plugin(&format!("verify -n {} {}", word(&facts.namespace), word(&facts.site)));
-    let steps = [
+    let proof = (!is_requested).then(|| {
         step(
             "Request a first proof. It also gives each node what it has missed during its restart.",
-            Vec::from_iter((!is_requested).then_some(verify)),
-        ),
-        step(
-            "Once no tool can create the StatefulSet again, remove the policy that refuses its Pods, also from Git.",
-            delete_fence(facts, tools),
-        ),
-    ];
-    Ok((
-        Verdict::Complete,
-        "The move is complete.".to_owned(),
-        steps.into_iter().filter(|it| !it.commands.is_empty()).collect(),
-    ))
+            vec![verify],
+        )
+    });
+    let policies = if facts.fence.is_empty() {
+        ""
+    } else {
+        " Its admission policies can stay: they protect the members if a revert in Git brings the StatefulSet back."
+    };
+    Ok((Verdict::Complete, format!("The move is complete.{policies}"), Vec::from_iter(proof)))
 }
 
 impl Plan<'_> {

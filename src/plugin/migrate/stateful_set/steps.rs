@@ -12,7 +12,7 @@ use super::garage::Answer;
 use super::members::{self, Member};
 use super::removal::after_removal;
 use super::workload::{Source, Workload};
-use super::{manifests, services};
+use super::{fence, manifests, services};
 use crate::migrate::checks::Findings;
 use crate::migrate::installation::{GitOps, Installation};
 use crate::migrate::inventory::{annotation, condition, name, text};
@@ -78,13 +78,6 @@ pub fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
         blocked()
     });
     Report { verdict, found, conclusion, steps, manifests }
-}
-
-pub fn delete_fence(facts: &Facts, tools: &Tools) -> Vec<String> {
-    let delete = |it: &Value| {
-        format!("{} delete {} {}", tools.kubectl(), text(&it["kind"]).to_lowercase(), word(name(it)))
-    };
-    facts.fence.iter().rev().map(delete).collect()
 }
 
 /// A StatefulSet that can be read, and where its nodes run.
@@ -153,9 +146,11 @@ impl Plan<'_> {
         if !found.blockers.is_empty() {
             return blocked();
         }
-        let is_applied =
-            facts.fence.len() == 2 && facts.cluster().is_some() && members.iter().all(|it| it.node.is_some());
-        let is_prepared = is_applied && uncopied.is_empty() && !facts.inventory.ours.is_empty();
+        let is_applied = facts.cluster().is_some() && members.iter().all(|it| it.node.is_some());
+        let is_prepared = is_applied
+            && fence::is_complete(facts)
+            && uncopied.is_empty()
+            && !facts.inventory.ours.is_empty();
         if !is_prepared && (manifests.is_some() || is_applied) {
             return next(self.prepare(&spec, &uncopied, is_applied, found));
         }
@@ -248,6 +243,17 @@ impl Plan<'_> {
                 ),
             });
         }
+        let print = |what: &str| {
+            let (namespace, set, site) = (word(&facts.namespace), word(&facts.name), word(&facts.site));
+            self.tools
+                .plugin(&format!("migrate -n {namespace} --statefulset {set} --name {site} --print {what}"))
+        };
+        steps.extend((!fence::is_complete(facts)).then(|| {
+            step(
+                "Create the policies that keep an old Pod from running beside its member. Keep them out of Git, so that they outlast a revert.",
+                vec![format!("{} | {} apply -f -", print("policies"), self.tools.kubectl())],
+            )
+        }));
         if is_applied {
             return steps;
         }
@@ -265,16 +271,10 @@ impl Plan<'_> {
             }));
             steps.extend(self.snapshot(found));
         }
-        let print = format!(
-            "migrate -n {} --statefulset {} --name {} --print site",
-            word(&facts.namespace),
-            word(&facts.name),
-            word(&facts.site)
-        );
         let file = word(&format!("{}.yaml", facts.site));
         steps.push(step(
-            "Apply the manifests, and keep the file for Git. No member starts while its old Pod exists, but from now on, that Pod moves as soon as it is deleted. To undo this, use only --back.",
-            vec![format!("{} > {file}", self.tools.plugin(&print)), format!("{} apply -f {file}", self.tools.kubectl())],
+            "Apply the manifests, and keep the file for Git. No member starts while its old Pod exists, but from now on, that Pod moves as soon as it is deleted. To undo this, use --back.",
+            vec![format!("{} > {file}", print("site")), format!("{} apply -f {file}", self.tools.kubectl())],
         ));
         steps
     }

@@ -52,7 +52,7 @@ fn chart() -> Facts {
         "securityContext": {"runAsUser": 1000},
     });
     let spec = json!({
-        "replicas": 3, "template": {"metadata": {"labels": labels}, "spec": pod},
+        "replicas": 3, "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod},
         "volumeClaimTemplates": [{"metadata": {"name": "meta"}}, {"metadata": {"name": "data"}}],
     });
     let mut facts = Facts {
@@ -63,6 +63,8 @@ fn chart() -> Facts {
     };
     facts.set = Some(object("StatefulSet", "garage", json!({"spec": spec})));
     facts.inventory.ours = vec![json!({"status": {"availableReplicas": 1}})];
+    facts.inventory.crds =
+        vec![object("CustomResourceDefinition", "nodes", json!({"spec": {"names": {"kind": "GarageNode"}}}))];
     facts.objects = vec![
         object("ConfigMap", "config", json!({"data": {"garage.toml": TOML}})),
         object("Secret", "rpc", json!({"data": {"rpcSecret": SECRET}})),
@@ -142,7 +144,10 @@ fn run(facts: &Facts, direction: Direction) -> (Verdict, String) {
 }
 
 fn documents(facts: &Facts) -> Vec<Value> {
-    let text = steps::report(facts, &Tools::default(), Direction::Here).manifests.unwrap();
+    parse(&steps::report(facts, &Tools::default(), Direction::Here).manifests.unwrap())
+}
+
+fn parse(text: &str) -> Vec<Value> {
     text.split("---\n").map(|it| serde_norway::from_str(it).unwrap()).collect()
 }
 
@@ -151,7 +156,7 @@ fn applied() -> Facts {
     let mut facts = chart();
     let mut all = documents(&facts);
     (facts.inventory.nodes, facts.inventory.clusters, facts.fence) =
-        (all.split_off(3), all.split_off(2), all);
+        (all.split_off(1), all, parse(&fence::manifests(&facts).unwrap()));
     facts.objects.extend((0..3).map(|it| object("StatefulSet", &format!("garage-node-{it}"), json!({}))));
     facts.objects.push(object("Secret", "garage-own-rpc-secret", json!({"data": {"rpc-secret": SECRET}})));
     facts.objects.push(object(
@@ -172,7 +177,13 @@ fn move_member(facts: &mut Facts, ordinal: u8) {
 #[test]
 fn the_manifests_have_the_settings_the_claims_and_the_exact_roles() {
     let all = documents(&chart());
-    let (spec, node) = (&all[2]["spec"], &all[4]["spec"]);
+    let kinds: Vec<&Value> = all.iter().map(|it| &it["kind"]).collect();
+    assert_eq!(
+        kinds,
+        ["GarageCluster", "GarageNode", "GarageNode", "GarageNode"],
+        "a prune deletes all of these"
+    );
+    let (spec, node) = (&all[0]["spec"], &all[2]["spec"]);
     assert_eq!((&spec["blocks"]["size"], &spec["s3Api"]["region"]), (&json!("10485760"), &json!("home")));
     assert_eq!(
         (&spec["s3Api"]["bindAddress"], &spec["webApi"]["enabled"]),
@@ -248,7 +259,8 @@ fn what_the_move_cannot_keep_is_named_before_any_step(#[case] change: fn(&mut Fa
 
 #[rstest]
 #[case::ready(|_: &mut Facts| (), "--replicas=2")]
-#[case::policy_deleted(|it: &mut Facts| it.fence.clear(), "Apply the manifests")]
+#[case::policy_deleted(|it: &mut Facts| drop(it.fence.pop()), "--print policies")]
+#[case::reverted(|it: &mut Facts| it.inventory.nodes.clear(), "Apply the manifests")]
 #[case::operator_down(|it: &mut Facts| it.inventory.ours = vec![json!({})], "the operator does not run")]
 #[case::wrong_copy(|it: &mut Facts| edit(it, "Secret", "rpc", &json!({"data": {"rpcSecret": "eA=="}})), "is not what Garage runs with")]
 #[case::other_capacity(|it: &mut Facts| it.inventory.nodes[0]["spec"]["capacity"] = "1G".into(), "would move data")]
@@ -306,6 +318,28 @@ fn the_way_back_returns_one_pod_at_a_time_in_the_order_of_the_stateful_set() {
 }
 
 #[test]
+fn after_a_revert_the_way_back_waits_for_the_pod_of_the_member() {
+    let mut facts = applied();
+    move_member(&mut facts, 2);
+    facts.inventory.nodes.clear();
+    let (verdict, text) = run(&facts, Direction::Back);
+    assert!(verdict == Verdict::Adopting && text.contains("garage-node-2-0 has outlived"), "{text}");
+    stop(&mut facts, "garage-node-2-0");
+    assert!(run(&facts, Direction::Back).1.contains("back to Pod garage-2"));
+}
+
+#[test]
+fn the_policies_never_select_more_than_the_old_pods_or_need_a_missing_crd() {
+    let mut facts = applied();
+    facts.set = None;
+    assert_eq!(parse(&fence::manifests(&facts).unwrap()), facts.fence);
+    facts.inventory.crds.clear();
+    assert_eq!(parse(&fence::manifests(&facts).unwrap()), facts.fence[2..]);
+    facts.fence.clear();
+    assert_eq!(fence::manifests(&facts), None);
+}
+
+#[test]
 fn there_is_no_way_back_after_a_service_was_handed_over() {
     let mut facts = applied();
     facts.inventory.clusters[0]["metadata"]["creationTimestamp"] = "2031-01-02T00:00:00Z".into();
@@ -349,7 +383,7 @@ fn a_chart_that_argo_cd_renders_keeps_its_namespace_and_not_its_service_account(
             .all(|it| text.contains(it)),
         "{text}"
     );
-    assert!(documents(&facts)[2]["spec"]["serviceAccountName"].is_null());
+    assert!(documents(&facts)[0]["spec"]["serviceAccountName"].is_null());
 }
 
 #[test]
