@@ -9,6 +9,7 @@ use std::time::Duration;
 use holdfast_tests::bed::kubelets::{Kubelets, SHELL_IMAGE};
 use holdfast_tests::bed::{Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Store};
 use holdfast_tests::site::{Site, garage_image};
 use holdfast_tests::suite::{Suite, TestResult};
@@ -19,7 +20,7 @@ use tokio::sync::Mutex;
 
 use super::{FIRST_OBJECTS, PACE, SECOND, commands, text};
 use crate::kubelet_claims::install_operator;
-use crate::steps::{Admin, Result, eventually};
+use crate::steps::{Admin, Result, WITHIN, eventually};
 
 static SCENARIO: Mutex<Option<(Release, Kubelets)>> = Mutex::const_new(None);
 
@@ -114,12 +115,13 @@ impl Release {
         Ok((output.code, all))
     }
 
+    /// Each report starts several processes in each Pod, so it is not requested every second.
     async fn wait_for_report(&self, flags: &[&str], words: &str) -> Result<String> {
-        eventually(words, async || {
+        let attempt = async || -> Result<String> {
             let (code, report) = self.migrate(flags).await?;
             if code == Some(0) && report.contains(words) { Ok(report) } else { Err(report.into()) }
-        })
-        .await
+        };
+        Ok(Deadline::new(WITHIN, Duration::from_secs(5)).retry(words, attempt).await?)
     }
 
     /// Waits for a report with steps that says these words, and runs its commands.
