@@ -44,6 +44,11 @@ pub async fn allow_leader_election(bed: &Bed) -> Result<()> {
         Ok::<_, Error>(bed.kubectl(&holder).await? == NOBODY)
     };
     if of_nobody().await? {
+        // A leader would reconcile the hundreds of sites that the cases have left, which can starve the API server on two cores.
+        // The one in `many` stays, so that a list has something to convert.
+        let kinds = "garageclusters.v1beta2.garage.rajsingh.info,garagenodes.garage.rajsingh.info";
+        let delete = ["delete", kinds, "-A", "--field-selector=metadata.namespace!=many", "--wait=false"];
+        without_admission(bed, bed.kubectl(&delete)).await?;
         bed.kubectl(&["-n", NAMESPACE, "delete", "lease", NAMESPACE]).await?;
     }
     let leases: Api<k8s_openapi::api::coordination::v1::Lease> =
