@@ -202,7 +202,7 @@ fn three_sites_never_block_each_other() {
 }
 
 #[test]
-#[ignore = "ci: the model is slow"]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_turn_finds_its_seeded_bugs() {
     for bug in [Bug::KeepsItsId, Bug::VotesWhileOpen] {
         catches(&format!("{bug:?}"), Turns { sites: 2, bug, bounds: Bounds { end: 7, faults: 1 } }, ONE);

@@ -599,7 +599,7 @@ fn an_identity_is_replaced_in_one_version_and_once_whatever_fails_and_every_refi
 }
 
 #[rstest]
-#[ignore = "ci: the model is slow"]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_the_refill_finds_each_seeded_bug(
     #[values(Form::Pool, Form::Claims, Form::PinnedClaims)] form: Form,
 ) {

@@ -517,7 +517,7 @@ fn a_disk_replacement_loses_no_volume_in_any_order_of_events() {
 }
 
 #[test]
-#[ignore = "ci: the model is slow"]
+#[ignore = "soak: it explores the model once for each bug"]
 fn the_model_of_a_disk_replacement_finds_its_seeded_bugs() {
     let model = |faults, bug| Replacement(Bounds { end: 0, faults }, bug);
     catches("Retain is assumed", model(0, Bug::SeesRetain), ERASED);

@@ -177,7 +177,7 @@ fn no_early_answer_is_wrong_after_any_two_faults() {
 #[case(Bug::IgnoreClients, &[Fault::NoClients], STOP)]
 #[case(Bug::UnreadPageIsEmpty, &[Fault::PagesClosed], CAUGHT_UP)]
 #[case(Bug::AssumeLaunched, &[Fault::OperatorDies], CAUGHT_UP)]
-#[ignore = "ci: the model is slow"]
+#[ignore = "soak: it explores the model once for each bug"]
 fn each_missing_guard_and_each_unsound_shortcut_gives_a_wrong_answer(
     #[case] bug: Bug,
     #[case] faults: &[Fault],
