@@ -4,7 +4,7 @@
 #   tests/run.sh quick                      make test
 #   tests/run.sh ci [lint|unit|cluster]     make ci, or one part of it
 #
-# Everything is built first, so that no compiler runs beside a test with a deadline. No step is repeated or left out.
+# Everything is built first, so that only work with the lowest priority runs beside a test with a deadline. No step is repeated or left out.
 # shellcheck disable=SC2329 # `step` and `prepare` call the functions that they are given
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
@@ -181,16 +181,18 @@ programs() {
   if runs cluster && tests/cluster/run --check-host >/dev/null; then tests/cluster/programs || return; fi
   tests/assets.sh
 }
+# It can run beside the suites, like the models.
 lint() {
   # Advisories need a database that is not reachable everywhere, so the workflow checks them.
   cargo fmt --all --check && "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources &&
-    make --no-print-directory shellcheck clippy
+    nice -n 19 make --no-print-directory shellcheck clippy
 }
 case $only in '') steps=6 ;; lint) steps=2 ;; unit) steps=4 ;; cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
 tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
 export HOLDFAST_CHEAP_ARGON2=1
 prepare 'Get the pinned programs' programs
-if runs lint; then step 'Formatting, dependencies and lints' lint; fi
+lints='Formatting, dependencies and lints'
+[ "$only" != lint ] || step "$lints" lint
 [ "$only" = lint ] || prepare 'Build the programs and the tests' build_tests suites --lib --bins --test '*'
 checks='Checks that need further tools' sweeps='Models and sweeps of faults'
 find_marked
@@ -207,7 +209,9 @@ case $only in
   '')
     step "$checks" slow_checks
     heading 'Cluster suites'
-    timed "$sweeps" models >"$logs/$sweeps.log" 2>&1 | cluster_suites
+    timed "$lints" lint >"$logs/$lints.log" 2>&1 | timed "$sweeps" models >"$logs/$sweeps.log" 2>&1 | cluster_suites
+    heading "$lints"
+    cat "$logs/$lints.log"
     ;;
 esac
 if runs unit; then
