@@ -2,7 +2,7 @@
 # Builds, once, the pinned programs that the tests run: the control plane, Garage, Flux's libraries, and the tools that check the alerts,
 # the documentation and the dependencies.
 #
-#   tests/assets.sh              everything that `make ci` needs
+#   tests/assets.sh tools        what `make ci` needs beside the programs of tests/programs.sh: Flux's libraries, mdBook and cargo-deny
 #   tests/assets.sh lint         only cargo-deny
 #   tests/assets.sh mdbook       only mdBook
 #   tests/assets.sh public-api   only cargo-semver-checks
@@ -10,11 +10,11 @@
 #   tests/assets.sh garage [V]   only Garage V (default: the newest); `try` is another name for this
 #   tests/assets.sh demo [V]     the control plane and Garage V
 #   tests/assets.sh bench        the control plane, and the newest Garage as a release build
-#   tests/assets.sh soak         the same as for `make ci`, but each Garage is unmodified
-#   tests/assets.sh oldest       the control plane, and the second API server of `make soak`
+#   tests/assets.sh [soak]       the control plane, the newest and the oldest Garage, Prometheus, and the tools
+#   tests/assets.sh prometheus   only Prometheus
 #   tests/assets.sh cert-manager the control plane, and cert-manager's controllers for `make soak`
 #   tests/assets.sh path         prints the directory, builds nothing
-#   tests/assets.sh path garage [V]  prints where the Garage V of `make ci` is or will be, builds nothing
+#   tests/assets.sh path garage [V]  prints where Garage V is or will be, by default that of conda-forge; builds nothing
 #   tests/assets.sh path NAME    prints where a Rust tool, such as mdbook, is or will be, builds nothing
 #
 # Each asset is built in a temporary directory and renamed when it is complete, so an interrupted run can be started again.
@@ -27,18 +27,16 @@ root="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
 go_caches="$root/.go"
 # shellcheck source=tests/versions.bash
 source "$here/versions.bash"
-garage_versions="$newest_garage $oldest_garage"
-# The suffix of a Garage whose check of the admin token is cheap. It is for tests only.
-cheap=cheap_argon2
 # conda-forge has the first two prebuilt in these versions.
 declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2 [cargo-semver-checks]=0.51.0)
 declare -A crate_arguments=([mdbook]="--no-default-features --features search") # no server
-what=${1:-}
+what=${1:-soak}
 [ "$what" != try ] || what=garage
 
 # If the assets exist, no tools are needed and there is no need to wait for another build.
 if [ "$what" = garage ] && [ -e "$root/garage-${2:-$newest_garage}/.whole" ]; then exit 0; fi
-if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-${3:-$newest_garage}-$cheap/garage"; exit 0; fi
+if [ "$what ${2:-} ${3:-}" = "path garage " ]; then echo "$root/conda-garage-$conda_garage/bin/garage"; exit 0; fi
+if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-$3/garage"; exit 0; fi
 if [ "$what" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
 
 case $what in
@@ -95,11 +93,16 @@ plan_controlplane() { # plan_controlplane VERSION COMMAND...: what is there alre
 plan_garage() { if existing_garage "${1%-*}"; then plan "garage-$1" 0; else plan "garage-$1" "${2:-360}"; fi; }
 
 controlplane_commands="kube-apiserver etcd kube-controller-manager kube-scheduler kubectl helm"
-oldest_commands=(kube-apiserver kube-controller-manager kube-scheduler)
 needs_go=
 plan_crate() { if "$here/conda.sh" --client >/dev/null; then plan "$1-${crates[$1]}" 10; else plan "$1-${crates[$1]}" 120; fi; }
+plan_prometheus() { there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }; }
+plan_tools() {
+  has_current_flux || { rm -rf "${root:?}/flux-$flux_version"; plan "flux-$flux_version" 240; needs_go=1; }
+  plan_crate cargo-deny
+  plan_crate mdbook
+}
 # shellcheck disable=SC2086 # lists of words
-[[ $what =~ ^(garage|lint|mdbook|public-api)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
+[[ $what =~ ^(garage|lint|mdbook|public-api|prometheus|tools)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
 case $what in
   controlplane) ;;
   cert-manager) there "cert-manager-$cert_manager_version" || { plan "cert-manager-$cert_manager_version" 300; needs_go=1; } ;;
@@ -108,12 +111,9 @@ case $what in
   public-api) plan "cargo-semver-checks-${crates[cargo-semver-checks]}" 480 ;;
   bench) plan_garage "$newest_garage-release" 720 ;;
   demo | garage) plan_garage "${2:-$newest_garage}" ;;
-  oldest) plan_controlplane "$oldest_version" "${oldest_commands[@]}" ;;
-  '' | soak)
-    there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }
-    has_current_flux || { rm -rf "${root:?}/flux-$flux_version"; plan "flux-$flux_version" 120; needs_go=1; }
-    for v in $garage_versions; do if [ "$what" = soak ]; then plan_garage "$v"; else plan_garage "$v-$cheap"; fi; done
-    for crate in cargo-deny mdbook; do plan_crate "$crate"; done ;;
+  prometheus) plan_prometheus ;;
+  tools) plan_tools ;;
+  soak) plan_prometheus; plan_tools; plan_garage "$newest_garage"; plan_garage "$oldest_garage" ;;
   *) echo "assets: unknown argument '$what'; the top of $0 lists the known ones" >&2; exit 2 ;;
 esac
 has_go() { [ "$(printf '%s\n' "go$conda_go" "$(go env GOVERSION 2>/dev/null)" | sort -V | head -1)" = "go$conda_go" ]; }
@@ -214,19 +214,7 @@ install_crate() { # install_crate CRATE VERSION OUT OPTIMIZATION [CARGO-ARGUMENT
   rm -rf "$out/target" "$out/install"
 }
 
-# Garage hashes the admin token with Argon2 at each call, which takes 30 ms and is most of its work in a test. This copy of the library
-# defaults to the smallest parameters. Garage's own source stays as it is.
-cheap_argon2() { # cheap_argon2 DIRECTORY: makes the library in DIRECTORY/vendor/argon2
-  mkdir -p "$1/src"
-  touch "$1/src/lib.rs"
-  printf '[package]\nname = "download"\nedition = "2021"\n[dependencies]\nargon2 = "=%s"\n[workspace]\n' "$argon2_version" >"$1/Cargo.toml"
-  cargo vendor --quiet --respect-source-config --manifest-path "$1/Cargo.toml" "$1/vendor" >/dev/null
-  local parameters=$1/vendor/argon2/src/params.rs
-  sed -i -E 's/(pub const DEFAULT_([MT])_COST: u32 =).*/\1 Self::MIN_\2_COST;/' "$parameters"
-  [ "$(grep -cE 'DEFAULT_[MT]_COST: u32 = Self::MIN_' "$parameters")" = 2 ] || { echo "assets: $parameters has no defaults to change" >&2; exit 1; }
-}
-
-garage() { # garage VERSION[-release|-cheap_argon2]
+garage() { # garage VERSION[-release]
   local version=${1%-*} out; out=$(begin "garage-$1")
   if existing_garage "$version"; then
     say "garage $1: taking \$GARAGE_BIN"; ln -s "$GARAGE_BIN" "$out/garage"
@@ -244,22 +232,12 @@ garage() { # garage VERSION[-release|-cheap_argon2]
     done
     # A node does not respond while it computes the layout. Unoptimized, that takes a second, or ten on a busy machine.
     hot+=(--config "profile.release.package.garage_rpc.opt-level=3")
-    local warm=(garage_{db,net,util} tokio hyper bytes serde_json rmp rmp-serde heed lmdb-master-sys libsodium-sys zstd-sys)
-    # Optimizing these takes a third of the build. The second tier puts little load on the oldest Garage.
-    [ "$1" = "$oldest_garage-$cheap" ] || warm+=(garage_{api_common,api_s3,block,model,table})
+    local warm=(garage_{db,net,util,api_common,api_s3,block,model,table} tokio hyper bytes serde_json rmp rmp-serde heed lmdb-master-sys
+      libsodium-sys zstd-sys)
     for crate in "${warm[@]}"; do
       hot+=(--config "profile.release.package.$crate.opt-level=1")
     done
-    if [ "$1" = "$version-$cheap" ]; then
-      cheap_argon2 "$out/library" 9>&-
-      hot+=(--config "patch.crates-io.argon2.path='$out/library/vendor/argon2'")
-    fi
     install_crate garage "$version" "$out" 0 "${hot[@]}"
-    if [ -d "$out/library" ] && ! grep -qF "($out/library/vendor/argon2)" "$root/garage-$version.log"; then
-      echo "assets: Garage $version does not use argon2 $argon2_version; correct argon2_version in tests/versions.bash" >&2
-      exit 1
-    fi
-    rm -rf "$out/library"
   fi
   whole "garage-$1" "$out"
 }
@@ -284,7 +262,6 @@ for asset in "${todo[@]}"; do
   # shellcheck disable=SC2086 # lists of words
   case $asset in
     "controlplane-$kube_version") controlplane "$kube_version" "$here/controlplane" $controlplane_commands ;;
-    "controlplane-$oldest_version") controlplane "$oldest_version" "$here/controlplane/oldest" "${oldest_commands[@]}" ;;
     prometheus-*) prometheus ;;
     cert-manager-*) cert_manager ;;
     flux-*) flux ;;

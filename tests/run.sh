@@ -19,7 +19,7 @@ touch "$logs/failed" "$logs/times" "$logs/empty.log"
 
 # A fixed seed makes failures reproducible. Plain `cargo test` and the fuzz targets explore new cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
-unset HOLDFAST_SKIP_MISSING_TOOLS HOLDFAST_SUITE HOLDFAST_CHEAP_ARGON2
+unset HOLDFAST_SKIP_MISSING_TOOLS HOLDFAST_SUITE HOLDFAST_GARAGE_STAND_IN
 tests=(cargo test --locked --no-fail-fast)
 
 # Suites mostly wait. A machine with two cores can serve four clusters, and .ci/run, which has the machine to itself, asks for that.
@@ -179,7 +179,7 @@ runs() { [ "${only:-$1}" = "$1" ]; }
 programs() {
   if [ "$only" = lint ]; then tests/assets.sh lint; return; fi
   if runs cluster && tests/cluster/run --check-host >/dev/null; then tests/cluster/programs || return; fi
-  tests/assets.sh
+  make --no-print-directory assets
 }
 # It can run beside the suites, like the models.
 lint() {
@@ -189,7 +189,7 @@ lint() {
 }
 case $only in '') steps=6 ;; lint) steps=2 ;; unit) steps=4 ;; cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
 tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
-export HOLDFAST_CHEAP_ARGON2=1
+export HOLDFAST_PROGRAMS=$target/programs/ci HOLDFAST_GARAGE_STAND_IN=$target/programs/ci/garage
 prepare 'Get the pinned programs' programs
 lints='Formatting, dependencies and lints'
 [ "$only" != lint ] || step "$lints" lint

@@ -1,22 +1,22 @@
 # shellcheck shell=bash disable=SC2034 # sourced by the scripts that use these
 # The versions of the programs that tests and demos run. tests/src/bed/assets.rs repeats those that the suites name.
 
-# Compiled for `make ci`.
+# Compiled for `make soak`.
 kube_version=1.37.2
 helm_version=4.3.1
 newest_garage=2.5.0
 oldest_garage=2.0.0
-argon2_version=0.5.3 # in the lock files of both
 prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
-flux_version=0.78.0 # of fluxcd/pkg/ssa in the module in tests/flux
-# Compiled for `make soak`.
-oldest_version=1.34.4
 cert_manager_version=1.21.3 # of the module in tests/cert-manager
+# Compiled for `make ci` too.
+flux_version=0.78.0 # of fluxcd/pkg/ssa in the module in tests/flux
 
 # The suite on real kubelets runs the oldest release that the chart accepts.
 oldest_supported_kubernetes=1.30.3
+# `make ci` takes the Prometheus of the distribution. This is Debian 12's.
+oldest_prometheus=2.42.0
 
-# From conda-forge.
+# From conda-forge, for the demos, `make test` and `make ci`.
 conda_kubernetes=1.34.3
 conda_etcd=3.4.16
 conda_helm=4.2.0

@@ -53,7 +53,7 @@ pub enum Error {
         state: String,
     },
     /// A binary of the test environment is not built.
-    #[error("{} is missing: run `make assets` (once, about 25 minutes)", .0.display())]
+    #[error("{} is missing: run the tests with `make`, or build it with `tests/assets.sh`", .0.display())]
     NoAsset(PathBuf),
     /// Anything else.
     #[error("{0}")]

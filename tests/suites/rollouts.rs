@@ -264,7 +264,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     bed: Arc<Bed>,
 ) -> TestResult {
     let site =
-        on_own_nodes(&bed, "on-claims", assets::OLDEST_GARAGE, json!({"network": {"rpcTimeout": "10s"}}))
+        on_own_nodes(&bed, "on-claims", assets::earlier_garage(), json!({"network": {"rpcTimeout": "10s"}}))
             .await?;
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;

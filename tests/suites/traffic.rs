@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::{Load, Pace, content};
@@ -32,8 +33,8 @@ pub fn suite() -> Suite {
 
 async fn sites_of_the_newest_and_the_oldest_garage_come_up(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
-    let (newest, oldest) = (site(0, assets::GARAGE), site(1, assets::OLDEST_GARAGE));
-    tokio::try_join!(newest.bring_up(&bed), oldest.bring_up(&bed))?;
+    let sites: Vec<Site> = assets::garages().into_iter().enumerate().map(|(at, it)| site(at, it)).collect();
+    try_join_all(sites.iter().map(|site| site.bring_up(&bed))).await?;
     Ok(())
 }
 
@@ -135,7 +136,7 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
         assert!(!garage.contains("Lifecycle"), "{garage}");
         Ok(())
     };
-    tokio::try_join!(one(0, assets::GARAGE), one(1, assets::OLDEST_GARAGE))?;
+    try_join_all(assets::garages().into_iter().enumerate().map(|(at, garage)| one(at, garage))).await?;
     Ok(())
 }
 

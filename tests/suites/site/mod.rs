@@ -41,7 +41,7 @@ pub fn suite() -> Suite {
             test!(Ci, kubectl_shows_the_site_in_columns),
             // Runs before Garage has anything to repair. Its retries come up to an hour later, so the site would not be idle.
             test!(Soak, an_idle_site_is_not_written),
-            test!(Ci, a_site_of_the_oldest_garage_comes_up),
+            test!(Soak, a_site_of_the_oldest_garage_comes_up),
             test!(Soak, a_pod_with_another_address_is_reconnected),
             test!(Soak, a_frozen_garage_hides_only_its_own_node),
             test!(Soak, a_node_with_its_link_down_shows_as_down_and_recovers),
