@@ -43,21 +43,23 @@ test: ## Run the first tier: unit and property tests, checks, and one site on a 
 ci: ## Run the second tier: the linter, slow tests and the cluster suites (PART=lint, unit or cluster runs one part)
 	@tests/run.sh ci $(PART)
 
-# These suites print measurements, so they get an unmodified Garage.
-MEASURES := $(filter buckets_benchmark refill_speed standalone_long_queue standalone_sizes,$(NAME))
+# The tests of the first two tiers run on the prebuilt programs of `make ci`. Any others need those that the soak compiles.
+PREBUILT := $(filter quick ci,$(TIER))
 
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests of a TIER or that match TEST: make suite NAME=service TEST=a_disk_is; without NAME, list them
 ifdef NAME
 	@tests/needs.sh ci
-	@tests/assets.sh $(if $(MEASURES),demo)
+	@$(if $(PREBUILT),$(MAKE) --no-print-directory assets,tests/assets.sh soak)
 	@$(if $(filter refill_speed,$(NAME)),tests/assets.sh bench)$(if $(filter cert_manager,$(NAME)),tests/assets.sh cert-manager)
 endif
-	@HOLDFAST_CHEAP_ARGON2=$(if $(MEASURES),,1) HOLDFAST_TIER=$(TIER) tests/suite.sh $(NAME) -- $(TEST)
+	@$(if $(PREBUILT),HOLDFAST_PROGRAMS="$(TARGET)/programs/ci" HOLDFAST_GARAGE_STAND_IN="$(TARGET)/programs/ci/garage") \
+	  HOLDFAST_TIER=$(TIER) tests/suite.sh $(NAME) -- $(TEST)
 
 .PHONY: assets
-assets: ## Build the pinned control plane, Garage and tools that make ci runs (once, 25 to 45 minutes on 2 cores)
-	@tests/assets.sh
+assets: ## Get the programs that make ci runs, prebuilt where possible
+	@tests/programs.sh ci "$(TARGET)/programs/ci"
+	@tests/assets.sh tools
 
 .PHONY: check
 check: clippy ## Check formatting and lints, and run the tests of the first tier that need no cluster
@@ -83,7 +85,8 @@ image: ## Build the programs and the container image, without a container engine
 	@image/archive.sh "$(TARGET)/image/bin" "$(TARGET)/image/garage-holdfast.tar"
 
 .PHONY: docs
-docs: assets ## Build the manual as a website in target/book
+docs: ## Build the manual as a website in target/book
+	@tests/assets.sh mdbook
 	@book=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/book; "$$(tests/assets.sh path mdbook)" build --dest-dir "$$book" docs
 
 .PHONY: fuzz
@@ -133,9 +136,12 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 	  $(if $(WITHOUT),--without '$(WITHOUT)')
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
-SOAK_PARTS := ordinary disruptions simulation benchmarks memory rollouts disks replacements removals federations refills clients sites buckets \
-  standalone sizes proofs waits evidence large restores rolling successors factor gateways kubelets compatibility
+SOAK_PARTS := $(shell sed -nE 's/^soak-([a-z]+):.*/\1/p' Makefile)
 TESTS := cargo test --locked --workspace --no-fail-fast
+
+.PHONY: parts
+parts: ## List the parts of the soak
+	@sed -nE 's/^soak-([a-z]+): # /\1\t/p' Makefile | expand -t 15
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
 soak: ## Run the third tier, which is too long for every commit (PART runs one part; MINUTES and SEED vary the random ones)
@@ -146,93 +152,95 @@ soak: ## Run the third tier, which is too long for every commit (PART runs one p
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
 
 # Together, the parts run every suite in full, with an unmodified Garage. A check fails for a suite that is missing here.
-soak-ordinary:
+soak-ordinary: # Ordinary actions at random for MINUTES (default 30), from the seed 1000 x SEED
 	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)000 --shorten 0
 	tests/suite.sh ordinary
 
-soak-disruptions:
+soak-disruptions: # Random disruptions for MINUTES, and the test bed's own tests
 	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)
 	tests/suite.sh bed agent soak
 
-soak-simulation:
+soak-simulation: # The reconciler's tests with their whole sweeps of faults, and SCHEDULES simulated schedules (default 300,000)
 	@count=$(or $(SCHEDULES),300000); HOLDFAST_SIM_FROM=$$(( count * $(or $(SEED),1) )) tests/simulation.sh $$count
 
-soak-benchmarks:
+soak-benchmarks: # The instruction counts, and one short round of each benchmark that needs no cluster
 	tests/instructions.sh
 	source tests/optimized.bash && cargo test "$${measured[@]}" --bench conversion --bench proof --bench serving --bench passes -- --test
 
-soak-memory:
+soak-memory: # MINUTES of webhook requests, during which memory must not grow
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(TESTS) --test webhook memory::
 
-soak-rollouts:
+soak-rollouts: # Rollouts and rolling reboots
 	tests/suite.sh rollouts pool_rollouts
 
-soak-disks:
+soak-disks: # Each way in which a disk or a machine can break
 	tests/suite.sh unverified_hold disk_failures
 
-soak-replacements:
+soak-replacements: # Members on claims: replace-disk, proofs of content, and holds and replacements under faults
 	tests/suite.sh smoke replace_disk content service_faults
 
-soak-removals:
+soak-removals: # Every removal, and the proofs and turns of federations
 	tests/suite.sh removal federation federation_turns
 
-soak-federations:
+soak-federations: # A lost Follower and a lost Writer; keys, gateways and removals on several sites
 	tests/suite.sh federation_loss federation_changes
 
-soak-refills:
+soak-refills: # Pools: holds and refills under load, service_faults, and a refill whose Garage is killed
 	HOLDFAST_POOL=1 tests/suite.sh service service_faults refill
 
-soak-clients:
+soak-clients: # A proof under constant writes, unfinished uploads, every endpoint during a hold, changes of claims, and metadata snapshots
 	tests/suite.sh traffic clients claims snapshots
 
-soak-sites:
+soak-sites: # The life of a site and of the operator, protection from mistakes, missed writes, and Flux
 	tests/suite.sh site small_site operate protection writes flux
 
-soak-buckets:
+soak-buckets: # Admission, conversion and certificates; buckets, keys and grants
 	tests/suite.sh admission buckets access
 
-soak-standalone:
+soak-standalone: # The commands without Kubernetes, and what the operator's queries cost Garage with a resync queue of three million blocks
 	tests/suite.sh standalone standalone_long_queue
 
-soak-sizes:
+soak-sizes: # Standalone proofs with production waits on 3, 12 and 30 nodes
 	tests/suite.sh standalone_sizes
 
-soak-proofs:
+soak-proofs: # Proofs on the oldest and newest Garage, and the Garage model against real Garage
 	tests/suite.sh proof model
 	HOLDFAST_GARAGE=2.0.0 tests/suite.sh proof
 
-soak-waits:
+soak-waits: # The operator's proof with production waits, on the oldest and newest Garage
 	tests/suite.sh production_waits
 
-soak-evidence:
+soak-evidence: # spec.catchUp: Evidence with production waits, and three drains and reboots on real kubelets
 	tests/suite.sh catch_up catch_up_withheld kubelet_reboots
 
-soak-large:
+soak-large: # Restarts, a rollout, a proof and a successor with 200,000 objects
 	tests/assets.sh bench
 	tests/suite.sh catch_up_large successor_large
 
-soak-restores:
+soak-restores: # Each kind of member after a prune, on a new Kubernetes and from a backup, with a lost and a removed member; off-site copies
 	tests/suite.sh restore kubelet_copies
 
-soak-rolling:
+soak-rolling: # Complete rolling rebuilds on claims and in a pool
 	tests/suite.sh rolling_rebuild
 
-soak-successors:
+soak-successors: # Working disks with factor 1 and 2: operator kills, a cancellation, a prune, a lost block and dead members
 	tests/suite.sh successor
 
-soak-factor:
+soak-factor: # Raising the replication factor from 2 to 3, on a pool, after a prune, and with a dead member or a lost database
 	tests/suite.sh factor
 
-soak-gateways:
+soak-gateways: # Rollouts of gateways, hand-written ones, an edge gateway in v1beta1, and a dead machine with a member and a gateway
 	tests/suite.sh gateways
 
-soak-kubelets:
+soak-kubelets: # The other suites on real kubelets, and kubelet also on a newer Kubernetes
 	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet_stateful_set kubelet
 	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
 
-soak-compatibility:
-	@tests/assets.sh oldest
-	HOLDFAST_KUBERNETES=1.34.4 tests/suite.sh site -- the_crds_are_accepted
+soak-upgrade: # An upgrade from the last release, during a disk replacement
+	release=$$(tests/last-release.sh) && HOLDFAST_RELEASE=$$release tests/suite.sh upgrade
+
+soak-compatibility: # The newest Prometheus, cert-manager, the oldest Rust, make image, cargo install from Git, and the public Rust API
+	$(TESTS) --test checks -- --ignored alerts:: dashboard:: report::
 	@tests/assets.sh cert-manager
 	tests/suite.sh cert_manager
 	tests/oldest-rust.sh

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::agent::Agent;
-use crate::bed::Bed;
+use crate::bed::{Bed, RELEASE_TAG, assets};
 use crate::deadline::Deadline;
 use crate::error::{Doing as _, Error, Result};
 use crate::site::Site;
@@ -37,10 +37,22 @@ impl Bed {
         if !self.replicas().await?.is_empty() {
             return Ok(());
         }
+        self.add_operator_nodes().await?;
+        self.install(&[ON_ITS_OWN_NODES]).await.map(drop)
+    }
+
+    /// Installs the last release with its own chart, on the same Nodes.
+    pub async fn install_last_release(&self) -> Result<()> {
+        self.add_operator_nodes().await?;
+        let chart = assets::last_release()?.join("charts/garage-holdfast");
+        self.install_from(&chart, &[], &[ON_ITS_OWN_NODES, &format!("image.tag={RELEASE_TAG}")]).await.map(drop)
+    }
+
+    async fn add_operator_nodes(&self) -> Result<()> {
         for node in ["infra-1", "infra-2"] {
             self.add_node(node, &[("bed/role", "infra")]).await?;
         }
-        self.install(&[ON_ITS_OWN_NODES]).await.map(drop)
+        Ok(())
     }
 
     /// Installs or upgrades it on the Nodes of [`Self::ensure_operator`], and overrides what kubectl has changed.

@@ -46,6 +46,7 @@ mod steps;
 mod successor;
 mod traffic;
 mod unverified_hold;
+mod upgrade;
 mod writes;
 
 use std::process::ExitCode;
@@ -97,6 +98,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("refill_speed", refill_speed::suite()),
         ("snapshots", snapshots::suite()),
         ("soak", soak::suite()),
+        ("upgrade", upgrade::suite()),
         ("unverified_hold", unverified_hold::suite()),
         ("buckets_benchmark", buckets::benchmark()),
         ("kubelet_stateful_set", kubelet_migrate::stateful_set::suite()),

@@ -4,10 +4,8 @@ use std::path::PathBuf;
 
 use crate::error::{Error, Result};
 
-/// The Kubernetes of the test environment; `tests/assets.sh` builds it.
+/// The Kubernetes of the soak; `tests/assets.sh` builds it.
 pub const KUBERNETES: &str = "1.37.2";
-/// The second API server that `make soak` tests; built by `tests/assets.sh oldest`.
-pub const OLDEST_KUBERNETES: &str = "1.34.4";
 /// The default Garage version.
 pub const GARAGE: &str = "2.5.0";
 /// The Prometheus that runs the chart's queries, and whose promtool tests its alerts.
@@ -20,6 +18,8 @@ const FLUX: &str = "0.78.0";
 pub const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the operator supports.
 pub const OLDEST_GARAGE: &str = "2.0.0";
+/// The second tag of the image that runs the stand-in for [`GARAGE`].
+const STAND_IN_TAG: &str = "2.2.0";
 
 /// `${XDG_CACHE_HOME:-~/.cache}/garage-holdfast`
 pub fn cache_folder() -> Result<PathBuf> {
@@ -49,16 +49,32 @@ pub fn kubernetes() -> String {
     asked.map_or_else(|| KUBERNETES.to_owned(), |version| version.trim().to_owned())
 }
 
-/// `make demo`, `make test` and the suites on real kubelets run prebuilt programs.
+/// `make demo`, the first two tiers and the suites on real kubelets run prebuilt programs.
 fn chosen(file: &str) -> Option<PathBuf> {
     let directory = std::env::var_os("HOLDFAST_PROGRAMS")?;
     Some(PathBuf::from(directory).join(file)).filter(|path| path.exists())
 }
 
-/// Garage of a version. With `HOLDFAST_CHEAP_ARGON2`, it is the build that checks the admin token in microseconds instead of 30 ms.
+/// The prebuilt Garage that the second tier runs in place of [`GARAGE`], which would have to be compiled.
+fn stand_in() -> Option<PathBuf> {
+    std::env::var_os("HOLDFAST_GARAGE_STAND_IN").filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// The versions that a test of every supported Garage runs, newest first. Only the soak has the oldest.
+pub fn garages() -> Vec<&'static str> {
+    if stand_in().is_some() { vec![GARAGE] } else { vec![GARAGE, OLDEST_GARAGE] }
+}
+
+/// The version from which a test upgrades to [`GARAGE`]. In the second tier, only the tag of the image differs.
+pub fn earlier_garage() -> &'static str {
+    if stand_in().is_some() { STAND_IN_TAG } else { OLDEST_GARAGE }
+}
+
+/// Garage of a version.
 pub fn garage(version: &str) -> Result<PathBuf> {
-    if std::env::var_os("HOLDFAST_CHEAP_ARGON2").is_some_and(|value| !value.is_empty()) {
-        return whole(&format!("garage-{version}-cheap_argon2"), "garage");
+    if let Some(program) = stand_in() {
+        let only_in_the_soak = || Error::other(format!("Garage {version} runs only in the soak"));
+        return [GARAGE, STAND_IN_TAG].contains(&version).then_some(program).ok_or_else(only_in_the_soak);
     }
     whole(&format!("garage-{version}"), "garage").map_err(|error| match error {
         Error::NoAsset(path) => {
@@ -81,7 +97,7 @@ pub fn optimized_garage() -> Result<PathBuf> {
 
 /// A binary of Prometheus: `promtool` or `prometheus`.
 pub fn prometheus(binary: &str) -> Result<PathBuf> {
-    whole(&format!("prometheus-{PROMETHEUS}"), binary)
+    chosen(binary).map_or_else(|| whole(&format!("prometheus-{PROMETHEUS}"), binary), Ok)
 }
 
 /// The program `cert-manager`, or its directory `crds`; built by `tests/assets.sh cert-manager`.
@@ -97,6 +113,12 @@ pub fn cert_manager(file: &str) -> Result<PathBuf> {
 /// The program of `tests/flux`.
 pub fn flux() -> Result<PathBuf> {
     whole(&format!("flux-{FLUX}"), "flux")
+}
+
+/// The built checkout of the last release, which `HOLDFAST_RELEASE` names.
+pub fn last_release() -> Result<PathBuf> {
+    let checkout = std::env::var_os("HOLDFAST_RELEASE").map(PathBuf::from);
+    checkout.ok_or_else(|| Error::other("HOLDFAST_RELEASE is not set: run `make soak PART=upgrade`"))
 }
 
 /// `mdbook`.

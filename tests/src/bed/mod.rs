@@ -35,6 +35,8 @@ use crate::site::{self, Member};
 pub const OPERATOR_IMAGE: &str = "garage-holdfast:bed";
 /// Another tag of that image, for an upgrade.
 pub const NEXT_TAG: &str = "next";
+/// The tag of the last release.
+pub const RELEASE_TAG: &str = "released";
 /// A tag that only the operator's own Nodes have.
 pub const LOCAL_TAG: &str = "local";
 
@@ -228,7 +230,7 @@ const KUBECTL_IMAGE: &str = "docker.io/alpine/kubectl:1.34.2";
 /// The available images: each built Garage, and the latest build of the operator.
 fn images(options: &Options) -> Result<ImageTable> {
     let mut images = ImageTable::default();
-    for version in [assets::GARAGE, assets::OLDEST_GARAGE] {
+    for version in [assets::GARAGE, assets::earlier_garage()] {
         if let Ok(binary) = assets::garage(version) {
             images = images.with(&site::garage_image(version), Image::garage(resolved(&binary)?));
         }
@@ -240,11 +242,19 @@ fn images(options: &Options) -> Result<ImageTable> {
         let binary = assets::optimized_garage()?;
         images = images.with(&site::garage_image(assets::GARAGE), Image::garage(resolved(&binary)?));
     }
-    let mut image = Image::program(operator_program(), "/garage-holdfast");
-    image.user = Some(65_532);
-    if !options.real_times {
-        image.env.push((SHORT_TIMES.to_owned(), "true".to_owned()));
+    let operator = |program: PathBuf| {
+        let mut image = Image::program(program, "/garage-holdfast");
+        image.user = Some(65_532);
+        if !options.real_times {
+            image.env.push((SHORT_TIMES.to_owned(), "true".to_owned()));
+        }
+        image
+    };
+    if let Ok(checkout) = assets::last_release() {
+        let released = operator(checkout.join("target/debug/garage-holdfast"));
+        images = images.with(&format!("garage-holdfast:{RELEASE_TAG}"), released);
     }
+    let image = operator(operator_program());
     // What the chart's own test runs in: a shell, which every container of a test environment has, and kubectl.
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     let kubectl = Image::program(resolved(&kubectl)?, "/usr/local/bin/kubectl");

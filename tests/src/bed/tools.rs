@@ -176,7 +176,12 @@ impl Bed {
 
     /// The same with further flags for Helm.
     pub(crate) async fn install_with(&self, flags: &[&str], set: &[&str]) -> Result<String> {
-        let chart = chart().display().to_string();
+        self.install_from(&chart(), flags, set).await
+    }
+
+    /// The same with another chart.
+    pub(crate) async fn install_from(&self, chart: &Path, flags: &[&str], set: &[&str]) -> Result<String> {
+        let chart = chart.display().to_string();
         let mut args = vec!["upgrade", "--install", "garage-holdfast", chart.as_str()];
         args.extend(["--namespace", "garage-holdfast", "--create-namespace", "--wait", "--timeout", "6m"]);
         args.extend(["--set", "image.repository=garage-holdfast,image.tag=bed"]);

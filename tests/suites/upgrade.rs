@@ -1,0 +1,168 @@
+//! An upgrade from the last release, whose operator, plugin and chart create the site. `tests/last-release.sh` builds them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_tests::bed::tools::{chart, workspace};
+use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::claims;
+use holdfast_tests::load::{Load, Pace};
+use holdfast_tests::operator::NAMESPACE;
+use holdfast_tests::site::Site;
+use holdfast_tests::suite::{Suite, TestResult};
+use holdfast_tests::test;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::api::{Api, ListParams, ResourceExt as _};
+use serde_json::{Value, json};
+
+use crate::buckets::support::{BUCKET, KEY, World};
+use crate::gateways::{self, Clients, beside};
+use crate::steps::{Admin, Result, WITHIN, eventually};
+
+/// The Node whose disks are replaced.
+const NODE: &str = "kn-3";
+const OBJECTS: usize = 20;
+/// Too large for Garage to store inline, so each of these objects has one block.
+const OBJECT_SIZE: usize = 40_000;
+
+pub fn suite() -> Suite {
+    Suite::scenario(
+        bed::Options { long_tests: true, ..bed::Options::default() },
+        vec![
+            test!(Soak, the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key),
+            test!(Soak, an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacement_ends),
+        ],
+    )
+}
+
+fn admin(bed: Arc<Bed>) -> Admin {
+    let mut site = Site::on_claims(assets::GARAGE);
+    site.spec = json!({"network": {"rpcTimeout": "10s"}});
+    Admin { bed, site }
+}
+
+/// The site as seen through the members that keep running.
+async fn world(Admin { bed, site }: &Admin) -> Result<World> {
+    let members = site.members(bed).await?.into_iter().filter(|member| member.node != NODE).collect();
+    Ok(World { bed: bed.clone(), site: site.clone(), members })
+}
+
+async fn the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key(bed: Arc<Bed>) -> TestResult {
+    bed.install_last_release().await?;
+    let admin = admin(bed);
+    admin.site.bring_up(&admin.bed).await?;
+    beside::scale(&admin, 1).await?;
+    gateways::serving(&admin, 1).await?;
+    let world = world(&admin).await?;
+    world.apply_text(&std::fs::read_to_string(workspace().join("examples/bucket.yaml"))?).await?;
+    world.ready(BUCKET, "photos").await?;
+    world.ready(KEY, "photos-app").await.map(drop)
+}
+
+/// What neither the upgrade nor the replacement may change.
+#[derive(Debug, PartialEq, Eq)]
+struct Lasting {
+    /// The UID of each Pod that runs Garage on another Node, and how often its containers have restarted.
+    pods: BTreeMap<String, (Option<String>, i32)>,
+    secrets: BTreeMap<String, Value>,
+    keys: Value,
+    buckets: Value,
+}
+
+async fn lasting(world: &World) -> Result<Lasting> {
+    let (client, namespace) = (&world.bed.client, &world.site.namespace);
+    let pods = Api::<Pod>::namespaced(client.clone(), namespace).list(&ListParams::default()).await?;
+    let runs_garage_elsewhere = |pod: &Pod| {
+        pod.spec.as_ref().is_some_and(|spec| {
+            spec.node_name.as_deref() != Some(NODE) && spec.containers.iter().any(|it| it.name == "garage")
+        })
+    };
+    let restarts = |pod: &Pod| {
+        let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+        containers.map(|container| container.restart_count).sum()
+    };
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace).list(&ListParams::default()).await?;
+    Ok(Lasting {
+        pods: pods
+            .into_iter()
+            .filter(runs_garage_elsewhere)
+            .map(|pod| (pod.name_any(), (pod.uid(), restarts(&pod))))
+            .collect(),
+        // The operator's records are Secrets too, but hold no credentials.
+        secrets: secrets
+            .into_iter()
+            .filter(|secret| !secret.labels().contains_key("garage.rajsingh.info/record"))
+            .map(|secret| (secret.name_any(), json!(secret.data)))
+            .collect(),
+        keys: world.admin_get("ListKeys").await?,
+        buckets: world.admin_get("ListBuckets").await?,
+    })
+}
+
+/// Begins a replacement with the plugin of the last release, and leaves it where it waits for the new disks.
+async fn pause_a_replacement(admin: &Admin, member: &str) -> Result<()> {
+    let plugin = assets::last_release()?.join("target/debug/kubectl-holdfast");
+    let command = format!("replace-disk -n objects site-a {member} --pause --yes --keep-waiting");
+    let output = admin.bed.shell(&format!("'{}' {command} 2>&1; echo \"exit $?\"", plugin.display())).await?;
+    assert!(output.contains("--swapped") && output.ends_with("exit 3\n"), "{output}");
+    admin.hold_reason("SafeToService").await
+}
+
+/// The command of the manual.
+async fn upgrade(bed: &Bed) -> Result<()> {
+    let chart = chart().display().to_string();
+    let flags = ["--reset-then-reuse-values", "--set", "image.tag=bed", "--wait", "--timeout", "6m"];
+    bed.helm(&[&["upgrade", NAMESPACE, &chart, "--namespace", NAMESPACE], &flags[..]].concat()).await?;
+    eventually("only the new operator runs", async || {
+        let list = ["-n", NAMESPACE, "get", "pods", "-o", "jsonpath={.items[*].spec.containers[*].image}"];
+        let images = bed.kubectl(&list).await?;
+        if images.split(' ').all(|image| image == bed::OPERATOR_IMAGE) { Ok(()) } else { Err(images.into()) }
+    })
+    .await
+}
+
+async fn an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacement_ends(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let admin = admin(bed);
+    let Admin { bed, site } = &admin;
+    let (world, member) = (world(&admin).await?, admin.member_on(NODE).await?);
+    let identity = site.identity(bed, &member).await?;
+    world.put("photos-app", "photos").await?;
+    let mut load = Load::new(Arc::new(world.s3("photos-app", "photos").await?));
+    load.store().use_members(&world.members);
+    load.write(OBJECTS as u64, OBJECT_SIZE).await?;
+    load.run(Pace { object_size: 2_000, pause: Duration::from_millis(500), writers: 1 });
+    let through_the_gateway = site.store(&site.gateways(bed).await?, "through-a-gateway").await?;
+    let clients = Clients::start(&admin, beside::SERVICE, &through_the_gateway).await?;
+    pause_a_replacement(&admin, &member).await?;
+
+    let layout = async || Result::Ok(world.admin_get("GetClusterLayout").await?["version"].take());
+    let (before, version, repairs) = (lasting(&world).await?, layout().await?, site.launches(bed)?);
+    assert_eq!(before.pods.len(), 3, "two members and the gateway: {:?}", before.pods);
+    upgrade(bed).await?;
+    bed.wait_until_idle(site, WITHIN).await?;
+    world.reconcile(BUCKET, "photos").await?;
+    world.reconcile(KEY, "photos-app").await?;
+    assert_eq!(lasting(&world).await?, before);
+    assert_eq!((layout().await?, site.launches(bed)?), (version.clone(), repairs));
+    admin.hold_reason("SafeToService").await?;
+
+    claims::add_volumes(bed, NODE, "second").await?;
+    let output = admin.run(&format!("replace-disk {member} --swapped --yes --keep-waiting"), 0).await?;
+    assert!(output.contains("may be deleted: kubectl delete persistentvolume kn-3-first-data"), "{output}");
+    site.wait_reason(bed, "DiskReplaced", "Completed", WITHIN).await?;
+    assert_ne!(site.identity(bed, &member).await?, identity);
+    assert_eq!(layout().await?.as_i64(), version.as_i64().map(|version| version + 1));
+    assert_eq!(bed.disks.blocks(NODE, &claims::path("second", "data"))?.len(), OBJECTS);
+    assert_eq!(lasting(&world).await?, before);
+    world.ready(BUCKET, "photos").await?;
+    world.ready(KEY, "photos-app").await?;
+    gateways::serving(&admin, 1).await?;
+
+    clients.finish().await?;
+    let report = load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    admin.read_back_from_members(&load).await
+}
