@@ -15,7 +15,8 @@ use holdfast_tests::markdown::anchors;
 use serde_json::Value;
 
 /// The files with the cases of the chart's rules, of [`standalone_rules`] and of [`copy_rules`].
-const CASES: [&[&str]; 3] = [&["alerts.yaml", "storage.yaml"], &["standalone.yaml"], &["off-site-copy.yaml"]];
+const CASES: [&[&str]; 3] =
+    [&["alerts.yaml", "dates.yaml", "storage.yaml"], &["standalone.yaml"], &["off-site-copy.yaml"]];
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(workspace().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -62,7 +63,10 @@ fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     let Some(tool) = built(assets::prometheus("promtool")).unwrap() else { return };
     for (rules, files) in [rules, standalone_rules(), copy_rules()].iter().zip(CASES) {
         let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("rules.yaml"), serde_norway::to_string(rules).unwrap()).unwrap();
+        let rules = serde_norway::to_string(rules).unwrap();
+        let ahead = rules.replace("time()", "(time() + 1772323200)");
+        std::fs::write(folder.path().join("rules-with-a-clock-ahead.yaml"), ahead).unwrap();
+        std::fs::write(folder.path().join("rules.yaml"), rules).unwrap();
         promtool(&tool, &["check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"], folder.path());
         for file in files {
             std::fs::write(folder.path().join(file), read(&format!("tests/prometheus/{file}"))).unwrap();

@@ -10,7 +10,7 @@ use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::chart::{EVERYTHING, of_kind, template};
 use holdfast_tests::mock_cluster::{MockCluster, SERVICE, SITE, SITE_NAMESPACE, serve};
 use holdfast_tests::prometheus::{Prometheus, Target};
-use holdfast_tests::queries::{Query, of_alerts, of_dashboard, of_documentation};
+use holdfast_tests::queries::{Query, of_alerts, of_dashboard, of_documentation, selected};
 use holdfast_tests::webhook_client::WebhookClient;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -99,7 +99,7 @@ async fn every_query_of_dashboard_alerts_and_documentation_runs_and_finds_what_i
                 continue;
             }
         };
-        let names = prometheus.selected(expression).await.unwrap();
+        let names = selected(expression);
         assert!(!names.is_empty(), "{place}: {expression} selects nothing by name");
         for name in names.difference(&there) {
             if !LATER.iter().any(|(later, _)| later == name) {

@@ -121,32 +121,6 @@ impl Prometheus {
         Ok(words(&self.get("label/__name__/values", &[]).await?))
     }
 
-    /// The names of the metrics that an expression selects, as Prometheus' own parser reads it.
-    ///
-    /// # Errors
-    /// Prometheus cannot parse the expression.
-    pub async fn selected(&self, expression: &str) -> Result<BTreeSet<String>> {
-        fn walk(node: &Value, out: &mut BTreeSet<String>) {
-            match node {
-                Value::Object(fields) => {
-                    if fields
-                        .get("type")
-                        .is_some_and(|kind| kind == "vectorSelector" || kind == "matrixSelector")
-                        && let Some(name) = fields.get("name").and_then(Value::as_str)
-                    {
-                        out.insert(name.to_owned());
-                    }
-                    fields.values().for_each(|field| walk(field, out));
-                }
-                Value::Array(items) => items.iter().for_each(|item| walk(item, out)),
-                _ => {}
-            }
-        }
-        let mut names = BTreeSet::new();
-        walk(&self.get("parse_query", &[("query", expression)]).await?, &mut names);
-        Ok(names)
-    }
-
     /// Every rule with its `name`, `query`, `health` and `lastError`, evaluated at least once.
     ///
     /// # Errors

@@ -2,6 +2,9 @@
 // These functions read files of this checkout, so a broken file should fail the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::missing_panics_doc)]
 
+use std::collections::BTreeSet;
+
+use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::bed::tools::workspace;
@@ -88,4 +91,29 @@ pub fn of_documentation() -> Vec<Query> {
         .flat_map(str::lines)
         .map(|line| Query { place: "metrics.md".to_owned(), expression: line.to_owned(), finds: true })
         .collect()
+}
+
+/// The metrics that a valid expression selects by name. Only Prometheus 3 can return a syntax tree.
+pub fn selected(expression: &str) -> BTreeSet<String> {
+    let regex = |pattern: &str| Regex::new(pattern).unwrap();
+    let strings = regex(r#""(?:[^"\\]|\\.)*"|'[^']*'"#);
+    let labels =
+        regex(r"\{[^}]*\}|\[[^\]]*\]|\b(?:by|without|on|ignoring|group_left|group_right)\s*\([^)]*\)");
+    let rest = labels.replace_all(&strings.replace_all(expression, ""), " ").into_owned();
+    let is_operator =
+        |word: &str| ["and", "or", "unless", "bool", "offset", "group_left", "group_right"].contains(&word);
+    let words = regex(r"\b([a-zA-Z_][\w:]*)\s*(\()?");
+    let not_called = words.captures_iter(&rest).filter(|word| word.get(2).is_none());
+    not_called.map(|word| word[1].to_owned()).filter(|word| !is_operator(word)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn functions_labels_and_operators_are_not_taken_for_metrics() {
+        let query = r#"max by (site) (rate(a_total{x="} b"}[5m] offset 1h)) > bool 1e3 unless on (site) group_left c:d or (e)"#;
+        assert_eq!(Vec::from_iter(selected(query)), ["a_total", "c:d", "e"]);
+    }
 }

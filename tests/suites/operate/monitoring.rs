@@ -11,7 +11,7 @@ use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::prometheus::{Prometheus, Target};
-use holdfast_tests::queries::{Query, of_dashboard, of_documentation, of_site_dashboard};
+use holdfast_tests::queries::{Query, of_dashboard, of_documentation, of_site_dashboard, selected};
 use holdfast_tests::site::{Site, labels};
 use holdfast_tests::suite::TestResult;
 use k8s_openapi::api::core::v1::Pod;
@@ -173,7 +173,7 @@ async fn empty_queries(prometheus: &Prometheus, site: &Site) -> Result<Vec<Strin
     for Query { place, expression, .. } in of_dashboard().into_iter().chain(of_documentation()) {
         let found = prometheus.query(&expression).await?;
         // A counter for an event that has not occurred has no series yet.
-        if prometheus.selected(&expression).await?.is_subset(&there) {
+        if selected(&expression).is_subset(&there) {
             asked += 1;
             empty.extend(found.is_empty().then(|| format!("{place}: {expression} finds nothing")));
         }
@@ -235,7 +235,7 @@ async fn wrong_alerts(prometheus: &Prometheus, rules: &Value) -> Result<Vec<Stri
         let shown = text.split("$labels.").skip(1).filter_map(|rest| rest.split(' ').next());
         // The expression adds `quota`.
         let shown: BTreeSet<&str> = shown.filter(|label| *label != "quota").collect();
-        for name in prometheus.selected(rule["expr"].as_str().unwrap()).await? {
+        for name in selected(rule["expr"].as_str().unwrap()) {
             let found =
                 prometheus.query(&format!("{name}{{namespace=\"objects\",cluster=\"site-a\"}}")).await?;
             let has_all = |series: &Value| shown.iter().all(|label| series["metric"][label].is_string());
