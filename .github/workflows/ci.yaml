@@ -25,8 +25,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-        with:
-          assets: "false"
       - run: make test
   lint:
     runs-on: ubuntu-24.04
@@ -34,35 +32,26 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-        with:
-          assets: "false"
       - run: make ci PART=lint
       - name: Lint the workflows
         run: '"$(tests/conda.sh actionlint-1.7.12 actionlint=1.7.12)/bin/actionlint"'
-  # Fills the cache once for the two jobs that follow.
-  assets:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v5
-      - uses: ./.github/actions/setup
-      - run: make assets
-      - run: tests/cluster/programs
   unit:
-    needs: assets
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
+        with:
+          assets: ci
       - run: make ci PART=unit
   cluster:
-    needs: assets
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
+        with:
+          assets: ci
       - run: make ci PART=cluster HOLDFAST_CLUSTERS=4
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -78,8 +67,6 @@ jobs:
         with:
           fetch-depth: 0
       - uses: ./.github/actions/setup
-        with:
-          assets: "false"
       - uses: actions/cache@v4
         with:
           path: ~/.cache/garage-holdfast/assets/cargo-semver-checks-*

@@ -2,11 +2,8 @@ name: Set up the tests
 description: Installs Rust and a conda client, and restores the build cache and the programs that the tests run.
 inputs:
   assets:
-    description: Whether the job runs the pinned control plane and Garage
-    default: "true"
-  garage:
-    description: Which build of Garage the job runs. Each has its own cache.
-    default: cheap-argon2
+    description: The tier whose programs are kept in a cache, `ci` or `soak`. By default, none are.
+    default: ""
 runs:
   using: composite
   steps:
@@ -23,11 +20,11 @@ runs:
     - uses: Swatinem/rust-cache@v2
       with:
         cache-on-failure: true
-    - if: inputs.assets == 'true'
+    - if: inputs.assets != ''
       uses: actions/cache@v4
       with:
         path: ~/.cache/garage-holdfast/assets
-        key: assets-${{ runner.arch }}-${{ inputs.garage }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/flux/**', 'tests/prometheus/**') }}
+        key: assets-${{ runner.arch }}-${{ inputs.assets }}-${{ hashFiles('tests/assets.sh', 'tests/versions.bash', 'tests/cluster/programs', 'tests/controlplane/**', 'tests/flux/**', 'tests/prometheus/**') }}
     # Ubuntu's AppArmor policy keeps unprivileged users from creating namespaces.
     - shell: bash
       run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

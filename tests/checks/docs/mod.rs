@@ -192,21 +192,14 @@ fn the_book_builds_without_a_warning_and_its_links_lead_somewhere() {
     assert!(seen > 500, "{seen}");
 }
 
+/// The workflow runs what `make parts` lists, which omits a part without a description.
 #[test]
-fn the_makefile_the_workflow_and_the_guide_list_the_same_parts_of_the_soak() {
-    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
-    let between = |text: &str, from: &str, to: &str| {
-        text.split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned()
-    };
-    let (makefile, workflow) = (read("Makefile"), read(".github/workflows/soak.yaml"));
-    let words = |text: String| -> Vec<String> {
-        text.split_whitespace().filter(|word| !["-", "\\"].contains(word)).map(str::to_owned).collect()
-    };
-    let parts = words(between(&makefile, "SOAK_PARTS :=", "TESTS :="));
-    assert_eq!(words(between(&workflow, "part:", "runs-on:")), parts);
-    let table = between(&read("CONTRIBUTING.md"), "| `PART` | Runs |", "\n\n");
-    assert_eq!(table.lines().filter_map(|row| row.split('`').nth(1)).collect::<Vec<_>>(), parts);
-    for part in parts {
-        assert!(makefile.contains(&format!("\nsoak-{part}:\n")), "{part} has no target");
-    }
+fn every_part_of_the_soak_is_listed() {
+    let makefile = std::fs::read_to_string(root().join("Makefile")).unwrap();
+    let targets = rules::regex(r"(?m)^soak-([^:]+):");
+    let parts: Vec<&str> = targets.captures_iter(&makefile).map(|it| it.get(1).unwrap().as_str()).collect();
+    let output = Command::new("make").args(["--silent", "parts"]).current_dir(root()).output().unwrap();
+    let listed = String::from_utf8(output.stdout).unwrap();
+    assert!(parts.len() > 20, "{parts:?}");
+    assert_eq!(listed.lines().filter_map(|line| line.split(' ').next()).collect::<Vec<_>>(), parts);
 }
