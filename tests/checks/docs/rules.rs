@@ -205,10 +205,10 @@ fn what_the_sources_cite_has_its_rule_and_what_a_rule_names_exists() {
 }
 
 #[test]
-fn what_contributing_names_exists() {
+fn what_the_map_of_the_code_names_exists() {
     let mut files = Files::new();
     read(&super::root(), "", &mut files);
-    let text = &files["CONTRIBUTING.md"];
+    let text = &files["docs/src/code.md"];
     let (_, map) = text.split_once("\n## Where is what\n").unwrap();
     let (map, _) = map.split_once("\n## ").unwrap();
     let named: Vec<&str> = map.lines().filter(|line| line.starts_with(['|', '1', '2', '3', '4'])).collect();
