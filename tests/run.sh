@@ -24,9 +24,8 @@ tests=(cargo test --locked --no-fail-fast)
 
 # Suites mostly wait. A machine with two cores can serve four clusters, and .ci/run, which has the machine to itself, asks for that.
 places=${HOLDFAST_CLUSTERS:-2}
-# `federation` runs two control planes, and `federation_turns` three operators. `admission` keeps more than one core busy, and allows no
-# failed request.
-declare -A needs=([federation]=2 [federation_turns]=2 [admission]=2)
+# `federation_turns` runs three operators. `admission` keeps more than one core busy, and allows no failed request.
+declare -A needs=([federation_turns]=2 [admission]=2)
 
 timed() { # timed NAME COMMAND...: records the seconds that it took, its CPU time, and a failure
   local name=$1 TIMEFORMAT="%0R %0U %0S $1" ended; shift

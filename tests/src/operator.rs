@@ -45,7 +45,9 @@ impl Bed {
     pub async fn install_last_release(&self) -> Result<()> {
         self.add_operator_nodes().await?;
         let chart = assets::last_release()?.join("charts/garage-holdfast");
-        self.install_from(&chart, &[], &[ON_ITS_OWN_NODES, &format!("image.tag={RELEASE_TAG}")]).await.map(drop)
+        self.install_from(&chart, &[], &[ON_ITS_OWN_NODES, &format!("image.tag={RELEASE_TAG}")])
+            .await
+            .map(drop)
     }
 
     async fn add_operator_nodes(&self) -> Result<()> {

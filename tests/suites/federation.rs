@@ -28,8 +28,8 @@ pub fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![
-            test!(Ci, two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
-            test!(Ci, a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes),
+            test!(Soak, two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
+            test!(Soak, a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes),
             test!(Soak, a_site_is_not_verified_while_a_node_of_another_site_is_unreachable),
         ],
     )
