@@ -224,6 +224,8 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
     plugin(&bed, "release -n objects site-a", 0).await?;
     pod_is(&bed, "garage.rajsingh.info/cluster", SCHEDULING, "Unschedulable").await?;
     bed.kubectl(&delete).await?;
+    // As the manual says, because the scheduler of Kubernetes 1.34 would try this Pod again only after five minutes.
+    bed.kubectl(&["-n", "objects", "delete", "pods", "--field-selector=status.phase=Pending"]).await?;
     let output = plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 3).await?;
     assert_contains(&output, &["DifferentIdentity", &old]);
     // One that is created after the release gets no Node.
