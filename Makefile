@@ -94,38 +94,45 @@ fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (d
 	@cd tests/fuzz && for target in conversion annotations reviews manifests; do \
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
-# Always select both packages. Selecting one would rebuild every dependency with different features.
+# The benchmarks measure what `make image` builds, also with GUIDED=1.
+PROGRAM ?= $(TARGET)/image/bin/garage-holdfast
+# Always select the same packages. Selecting fewer would rebuild every dependency with different features.
+BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked $(if $(GUIDED),,--profile release) \
+  --package holdfast-crds --package holdfast-reconciler --package holdfast-webhook --features holdfast-reconciler/simulation
 COMMA := ,
-BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
+
+# Unless PROGRAM names another.
+.PHONY: measured-program
+measured-program: $(if $(filter file,$(origin PROGRAM)),image)
 
 .PHONY: bench
 bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets (see webhook/benches/README.md for the options)
-	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && image/build.sh "$$out" && \
+	@$(MAKE) --no-print-directory --jobs=1 bench-operator bench-recovery bench-buckets
+
+.PHONY: bench-operator
+bench-operator: measured-program
+	@$(BENCH) $(if $(GUIDED),,--bench serving) --bench conversion --bench proof --bench passes --no-run
+	@out="$(TARGET)/bench" && mkdir -p "$$out" && \
 	  $(if $(AGAINST),,go test -C tests/peer . && go build -C tests/peer -trimpath -ldflags "-s -w" -o "$$out/peer" . &&) \
-	  "$$out/serving" $(or $(SECONDS),10) --rounds $(or $(ROUNDS),3) --json "$$out/serving.json" \
+	  $(if $(GUIDED),"$(TARGET)/image/bin/serving",$(BENCH) --bench serving --) $(or $(SECONDS),10) --rounds $(or $(ROUNDS),3) --json "$$out/serving.json" \
 	    $(if $(AGAINST),--against $(AGAINST),--peer "$$out/peer") \
 	    $(if $(CONVERT_PATH),--convert-path $(CONVERT_PATH)) $(if $(ADMIT_PATH),--admit-path $(ADMIT_PATH))
-	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench; export HOLDFAST_PROGRAM=$$out/garage-holdfast; \
+	@out="$(TARGET)/bench"; export HOLDFAST_PROGRAM="$(PROGRAM)"; \
 	  medians=$$(cargo test --locked --workspace --test checks -- startup:: --nocapture | grep medians) && echo "$$medians" && \
 	  sed -E 's/.* ([0-9]+) starts: ready after (.*), (.*) MB idle/{"starts": \1, "readyAfter": "\2", "idleMegabytes": \3}/' \
 	    <<<"$$medians" >"$$out/startup.json"
-	@$(BENCH) --bench conversion --bench proof --bench passes --no-run
 	@$(BENCH) --bench conversion --bench proof -- --quiet
-	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && \
-	  $(BENCH) --bench passes -- \
-	    --rounds $(or $(ROUNDS),3) --json "$$out/passes.json"
-	@$(MAKE) --no-print-directory bench-recovery bench-buckets PROGRAM=$(TARGET)/bench/garage-holdfast
+	@$(BENCH) --bench passes -- --rounds $(or $(ROUNDS),3) --json "$(TARGET)/bench/passes.json"
 
 .PHONY: bench-recovery
-bench-recovery:
+bench-recovery: measured-program
 	@tests/assets.sh bench
-	@HOLDFAST_PROGRAM=$(PROGRAM) tests/suite.sh refill_speed -- --nocapture
+	@HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh refill_speed -- --nocapture
 
 .PHONY: bench-buckets
-bench-buckets: ## Measure only buckets and keys, with an optimized build or PROGRAM (BUCKETS=50 limits the sizes)
-	@tests/assets.sh demo $(if $(PROGRAM),,&& cargo build --profile optimized --locked --bin garage-holdfast)
-	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM=$(or $(PROGRAM),$(TARGET)/optimized/garage-holdfast) \
-	  tests/suite.sh buckets_benchmark -- --nocapture
+bench-buckets: measured-program ## Measure only buckets and keys (BUCKETS=50 limits the sizes)
+	@tests/assets.sh demo
+	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh buckets_benchmark -- --nocapture
 
 .PHONY: ordinary
 ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (default 30) from SEED; PLAN replays a failure

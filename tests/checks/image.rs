@@ -291,12 +291,13 @@ fn the_dockerfile_describes_the_same_image() {
     assert!(text.contains("image/build.sh") && sent.lines().any(|line| line == "!image"), "{sent}");
 }
 
-/// An installation must not wait for the profile-guided build, and a benchmark must not measure the quick one.
+/// An installation must not wait for the profile-guided build, and the benchmarks measure what is installed.
 #[rstest]
 #[case::by_default(&["image"], false)]
 #[case::plain(&["image", "PLAIN=1"], false)]
 #[case::on_request(&["image", "GUIDED=1"], true)]
-#[case::for_the_benchmarks(&["bench"], true)]
+#[case::for_the_benchmarks(&["bench"], false)]
+#[case::for_the_benchmarks_on_request(&["bench", "GUIDED=1"], true)]
 fn make_uses_the_profile_guided_build_only(#[case] arguments: &[&str], #[case] is_guided: bool) {
     let mut make = Command::new("make");
     make.arg("--dry-run").args(arguments).env_remove("GUIDED").env_remove("MAKEFLAGS");
