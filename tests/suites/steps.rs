@@ -1,5 +1,6 @@
 //! The steps of the runbook for members on claims, shared by the suites on the simulated and on real kubelets.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,10 @@ use holdfast_tests::load::Load;
 use holdfast_tests::plugin::Running;
 use holdfast_tests::site::{POLL_INTERVAL, Site};
 use holdfast_tests::times::sleep;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::api::{Api, ListParams, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -88,9 +93,8 @@ impl Admin {
             if holdfast_tests::site::condition(&site, kind)["reason"] == reason {
                 return Ok(steps);
             }
-            let objects = self.kubectl("get pvc,pods -o name").await?;
-            let objects: Vec<&str> =
-                objects.lines().filter(|it| !it.starts_with("pod/") || it.ends_with("-disk-task")).collect();
+            let mut objects = self.names::<PersistentVolumeClaim>().await?;
+            objects.extend(self.names::<Pod>().await?.into_iter().filter(|it| it.ends_with("-disk-task")));
             let state = format!("{step} {} {objects:?}", site["status"]["keptVolumes"]);
             if state != std::mem::replace(&mut last, state.clone()) && !step.is_empty() {
                 let kill = async || Ok(self.bed.signal_leader(nix::sys::signal::Signal::SIGKILL).await?);
@@ -98,6 +102,15 @@ impl Admin {
             }
             sleep(Duration::from_millis(500)).await;
         }
+    }
+
+    /// The objects of a kind in the site's namespace. It is for loops, in which starting kubectl would take most of the CPU time.
+    async fn names<K>(&self) -> Result<Vec<String>>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug,
+    {
+        let api = Api::<K>::namespaced(self.bed.client.clone(), &self.site.namespace);
+        Ok(api.list_metadata(&ListParams::default()).await?.iter().map(ResourceExt::name_any).collect())
     }
 
     /// Runs kubectl in the site's namespace. No argument may contain a space.
