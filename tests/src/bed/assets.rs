@@ -18,8 +18,8 @@ const FLUX: &str = "0.78.0";
 pub const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the operator supports.
 pub const OLDEST_GARAGE: &str = "2.0.0";
-/// The second tag of the image that runs the stand-in for [`GARAGE`].
-const STAND_IN_TAG: &str = "2.2.0";
+/// The version of the stand-in for [`GARAGE`], which is also a tag of its image.
+const STAND_IN_VERSION: &str = "2.2.0";
 
 /// `${XDG_CACHE_HOME:-~/.cache}/garage-holdfast`
 pub fn cache_folder() -> Result<PathBuf> {
@@ -67,14 +67,19 @@ pub fn garages() -> Vec<&'static str> {
 
 /// The version from which a test upgrades to [`GARAGE`]. In the second tier, only the tag of the image differs.
 pub fn earlier_garage() -> &'static str {
-    if stand_in().is_some() { STAND_IN_TAG } else { OLDEST_GARAGE }
+    if stand_in().is_some() { STAND_IN_VERSION } else { OLDEST_GARAGE }
+}
+
+/// Whether an image runs a Garage before 2.3.0. That stores no lifecycle rules from its Admin API, and imports only keys of its own format.
+pub fn is_before_2_3(image: &str) -> bool {
+    stand_in().is_some() || image.ends_with(OLDEST_GARAGE)
 }
 
 /// Garage of a version.
 pub fn garage(version: &str) -> Result<PathBuf> {
     if let Some(program) = stand_in() {
         let only_in_the_soak = || Error::other(format!("Garage {version} runs only in the soak"));
-        return [GARAGE, STAND_IN_TAG].contains(&version).then_some(program).ok_or_else(only_in_the_soak);
+        return [GARAGE, STAND_IN_VERSION].contains(&version).then_some(program).ok_or_else(only_in_the_soak);
     }
     whole(&format!("garage-{version}"), "garage").map_err(|error| match error {
         Error::NoAsset(path) => {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_tests::bed::Bed;
+use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ pub async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult 
         .shell(condition(&failed, "Ready")["message"].as_str().unwrap().split_once("run: ").unwrap().1)
         .await?;
     world.poke(KEY, "reads-user").await?;
-    let is_old = world.site.image.contains("2.0.");
+    let is_old = assets::is_before_2_3(&world.site.image);
     world
         .wait_message(KEY, "reads-user", if is_old { "rejects the format" } else { "Key is ready" })
         .await
@@ -75,7 +75,7 @@ pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_workin
 ) -> TestResult {
     const TOKEN: &str = "a-token-that-became-an-id";
     let world = Shared::beside_others(bed).await?;
-    if world.site.image.contains("2.0.") {
+    if assets::is_before_2_3(&world.site.image) {
         println!("this Garage accepts no such ID");
         return Ok(());
     }

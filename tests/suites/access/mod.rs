@@ -61,7 +61,7 @@ pub fn suite() -> Suite {
         test!(Ci, a_label_does_not_defeat_the_withdrawal_of_a_grant),
         test!(Ci, nothing_in_the_losing_namespace_prevents_a_revocation),
         test!(Ci, an_import_shows_no_confidential_entry),
-        test!(Ci, a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working),
+        test!(Soak, a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working),
         test!(Ci, an_import_does_not_revive_a_key_with_access_to_other_buckets),
         test!(Ci, deleting_the_namespace_of_a_cluster_changes_nothing_in_garage),
         test!(Ci, a_key_of_another_cluster_is_neither_adopted_nor_deleted),

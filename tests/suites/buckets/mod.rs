@@ -22,7 +22,7 @@ use handles::{
     inherited_objects_change_nothing_until_their_differences_are_accepted,
 };
 use holdfast_tests::bed::tools::workspace;
-use holdfast_tests::bed::{self, Bed};
+use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::proxy::AdminProxy;
 use holdfast_tests::site::{condition, yaml};
 use holdfast_tests::suite::{Suite, TestResult};
@@ -151,7 +151,7 @@ async fn existing_manifests_become_ready_and_their_secrets_work_with_s3(bed: Arc
     assert_eq!(site["status"]["quotaUsage"], usage);
     assert_eq!(site["status"]["managedKeyGrants"], json!([text(&templated, "accessKeyId")]));
     assert_eq!(world.admin_get("GetBucketInfo?globalAlias=www").await?["globalAliases"], json!(["www"]));
-    let stores_rules = !world.site.image.contains("2.0.");
+    let stores_rules = !assets::is_before_2_3(&world.site.image);
     let cache = world.get(BUCKET, "cache").await?;
     assert_eq!(
         condition(&cache, "LifecycleConfigured")["reason"],
@@ -190,7 +190,7 @@ async fn a_settled_object_causes_no_write_and_foreign_labels_stay(bed: Arc<Bed>)
     assert!(writes.is_empty(), "{writes:?}");
     let calls = proxies.iter().flat_map(AdminProxy::take_calls).filter(|call| call.method == "POST");
     for call in calls.filter(|call| ["Bucket", "Key", "Token"].iter().any(|word| call.path.contains(word))) {
-        let is_repeated = world.site.image.contains("2.0.") && call.path.contains("UpdateBucket");
+        let is_repeated = assets::is_before_2_3(&world.site.image) && call.path.contains("UpdateBucket");
         assert!(is_repeated, "{}", call.path);
     }
 

@@ -25,7 +25,8 @@ fn every_metric(path: &str, body: &str) -> String {
     if path == "/metrics" {
         body.replace('\n', "\ngarage_").replace("\ngarage_garage_", "\ngarage_").replace("garage_#", "#")
     } else {
-        body.replace("cargo:2.5.0", "v3.0.0-beta1")
+        let version = regex_lite::Regex::new(r#""garageVersion":\s*"[^"]*""#).unwrap();
+        version.replace_all(body, r#""garageVersion": "v3.0.0-beta1""#).into_owned()
     }
 }
 
