@@ -189,7 +189,7 @@ impl Model for Turns {
 }
 
 #[test]
-#[ignore = "ci: the model is slow"]
+#[ignore = "soak: it takes minutes of CPU time"]
 fn two_sites_never_have_the_turn_together_and_each_gets_it() {
     check("federation of two", Turns { sites: 2, bug: Bug::None, bounds: Bounds::of(7, 1) }, 10_000);
 }
