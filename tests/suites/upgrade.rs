@@ -100,12 +100,15 @@ async fn lasting(world: &World) -> Result<Lasting> {
     })
 }
 
-/// Begins a replacement with the plugin of the last release, and leaves it where it waits for the new disks.
+/// Begins a replacement with the plugin of the last release, and ends that command when it waits for the new disks.
 async fn pause_a_replacement(admin: &Admin, member: &str) -> Result<()> {
     let plugin = assets::last_release()?.join("target/debug/kubectl-holdfast");
     let command = format!("replace-disk -n objects site-a {member} --pause --yes --keep-waiting");
-    let output = admin.bed.shell(&format!("'{}' {command} 2>&1; echo \"exit $?\"", plugin.display())).await?;
-    assert!(output.contains("--swapped") && output.ends_with("exit 3\n"), "{output}");
+    let command = format!("exec '{}' {command}", plugin.display());
+    tokio::select! {
+        ended = admin.bed.shell(&command) => return Err(format!("the plugin has ended: {ended:?}").into()),
+        paused = admin.site.wait_reason(&admin.bed, "DiskReplaced", "ConfirmSwapped", WITHIN) => drop(paused?),
+    }
     admin.hold_reason("SafeToService").await
 }
 
