@@ -158,7 +158,8 @@ async fn an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacemen
     site.wait_reason(bed, "DiskReplaced", "Completed", WITHIN).await?;
     assert_ne!(site.identity(bed, &member).await?, identity);
     assert_eq!(layout().await?.as_i64(), version.as_i64().map(|version| version + 1));
-    assert_eq!(bed.disks.blocks(NODE, &claims::path("second", "data"))?.len(), OBJECTS);
+    // One more object was written to wait for the key's permission.
+    assert_eq!(bed.disks.blocks(NODE, &claims::path("second", "data"))?.len(), OBJECTS + 1);
     assert_eq!(lasting(&world).await?, before);
     world.ready(BUCKET, "photos").await?;
     world.ready(KEY, "photos-app").await?;
