@@ -72,7 +72,9 @@ pub fn earlier_garage() -> &'static str {
 
 /// Whether an image runs a Garage before 2.3.0. That stores no lifecycle rules from its Admin API, and imports only keys of its own format.
 pub fn is_before_2_3(image: &str) -> bool {
-    stand_in().is_some() || image.ends_with(OLDEST_GARAGE)
+    // Without a conda client, the stand-in is the newest Garage itself.
+    let is_prebuilt = chosen_garage().is_some_and(|(version, _)| version == STAND_IN_VERSION);
+    is_prebuilt || image.ends_with(OLDEST_GARAGE)
 }
 
 /// Garage of a version.
