@@ -186,11 +186,17 @@ soak-disks: # Each way in which a disk or a machine can break
 soak-replacements: # Members on claims: replace-disk, proofs of content, and holds and replacements under faults
 	tests/suite.sh smoke replace_disk content service_faults
 
-soak-removals: # Every removal, and the proofs and turns of federations
-	tests/suite.sh removal federation federation_turns
+soak-removals: # Every removal of a member, and the replacement of a dead one of four
+	tests/suite.sh removal
 
-soak-federations: # A lost Follower and a lost Writer; keys, gateways and removals on several sites
-	tests/suite.sh federation_loss federation_changes
+soak-turns: # Drains, rollouts and replacements for which the sites of a federation take turns
+	tests/suite.sh federation_turns
+
+soak-federations: # The proofs of a federation, a lost Follower and a lost Writer
+	tests/suite.sh federation federation_loss
+
+soak-changes: # Keys, gateways and removals on several sites of a federation
+	tests/suite.sh federation_changes
 
 soak-refills: # Pools: holds and refills under load, service_faults, and a refill whose Garage is killed
 	HOLDFAST_POOL=1 tests/suite.sh service service_faults refill
@@ -239,9 +245,18 @@ soak-factor: # Raising the replication factor from 2 to 3, on a pool, after a pr
 soak-gateways: # Rollouts of gateways, hand-written ones, an edge gateway in v1beta1, and a dead machine with a member and a gateway
 	tests/suite.sh gateways
 
-soak-kubelets: # The other suites on real kubelets, and kubelet also on a newer Kubernetes
-	tests/suite.sh kubelet_claims kubelet_unattended kubelet_migrate kubelet_migrate_federated kubelet_stateful_set kubelet
+soak-kubelets: # A pool on real kubelets, on the oldest and on a newer Kubernetes
+	tests/suite.sh kubelet
 	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
+
+soak-drains: # Members on claims on real kubelets: drains, holds and dead Nodes
+	tests/suite.sh kubelet_claims
+
+soak-unattended: # Real kubelets: a start without the operator, a replacement after one apply, and a rebuild whose plugin is killed
+	tests/suite.sh kubelet_unattended
+
+soak-migrations: # Real kubelets: the move from another operator, also in a federation, and from a StatefulSet
+	tests/suite.sh kubelet_migrate kubelet_migrate_federated kubelet_stateful_set
 
 soak-upgrade: # An upgrade from the last release, during a disk replacement
 	release=$$(tests/last-release.sh) && HOLDFAST_RELEASE=$$release tests/suite.sh upgrade
