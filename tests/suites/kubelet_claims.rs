@@ -155,7 +155,8 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
         json!({"rpcTimeout": "10s"}),
         json!({"resources": {"requests": {"cpu": CPU}, "limits": {"memory": "1Gi"}}}),
     );
-    quota["limits.memory"] = "3300Mi".into();
+    // Three members, and the trial of a move to another Node: two containers of 64Mi. Each Pod also has 32Mi for the injected one.
+    quota["limits.memory"] = format!("{}Mi", 3 * (1024 + 32) + 2 * 64 + 32).into();
     policies::set_quota(&bed, &site.namespace, &quota).await?;
     admin
         .edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}}))
