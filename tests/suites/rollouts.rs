@@ -50,7 +50,7 @@ pub fn on_a_pool() -> Suite {
         bed::Options::default(),
         vec![
             test!(Soak, a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
-            test!(Soak, an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
+            test!(Soak, an_image_that_does_not_exist_reaches_only_a_deleted_pod_and_can_be_taken_back),
             test!(Soak, a_machine_that_reboots_during_a_rollout_is_waited_for),
             test!(Soak, machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_condition),
         ],
@@ -382,7 +382,7 @@ async fn a_new_release_comes_to_one_member_after_the_other_under_load_and_nothin
     Ok(())
 }
 
-async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back(
+async fn an_image_that_does_not_exist_reaches_only_a_deleted_pod_and_can_be_taken_back(
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = site();
@@ -425,12 +425,23 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
         deadline.pause("kn-2 does not return").await?;
     }
     assert_eq!(images(&bed, &site).await?, ["kn-1", "kn-2", "kn-3"].map(|node| format!("{node} {runs}")));
+    let before = pods(&bed, &site).await?;
     bed.disks.free("kn-3", &metadata)?;
+    site.wait(&bed, "the failed trial to be named", CAUGHT_UP, |object| {
+        let reported = condition(object, "StorageRolloutReady")["message"].to_string();
+        if reported.contains(&format!("cannot pull the image {missing}")) { Ok(()) } else { Err(reported) }
+    })
+    .await?;
+    // Longer than a rollout announces its next member.
+    let_pass(REBOOT).await;
+    assert_eq!(pods(&bed, &site).await?, before, "a member was restarted for an image that does not exist");
+
+    let deleted = site.member(&bed, "kn-1").await?;
+    bed.kubectl(&["-n", &site.namespace, "delete", "pod", &deleted.pod]).await?;
     let deadline = Deadline::new(CAUGHT_UP, Duration::from_secs(1));
     while !images(&bed, &site).await?.contains(&format!("kn-1 {missing}")) {
-        deadline.pause("nobody takes it").await?;
+        deadline.pause("kn-1 has no Pod with the new image").await?;
     }
-    // Longer than a rollout announces its next member.
     let_pass(REBOOT).await;
     assert_eq!(
         images(&bed, &site).await?,
