@@ -1,7 +1,8 @@
 //! Structured logging to standard error, and the tracing layer.
 
-use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
+use tracing::{Level, Metadata, Subscriber};
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -23,7 +24,7 @@ pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result
         let off = format!("{target}=off").parse();
         filter = filter.add_directive(off.map_err(|e| format!("the span filter is invalid: {e}"))?);
     }
-    let registry = tracing_subscriber::registry();
+    let registry = tracing_subscriber::registry().with(filter_fn(|event| !may_quote_a_secret(event)));
     // Without tracing there is one global filter. With it, each layer has its own.
     match (traces, format) {
         (None, LogFormat::Json) => registry.with(filter).with(json()).try_init(),
@@ -36,6 +37,12 @@ pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result
         }
     }
     .map_err(|e| format!("logging could not be started: {e}"))
+}
+
+/// The Kubernetes client warns with the whole text of a response that it cannot parse, which may be a Secret. Its caller gets the error
+/// without the text, and reports that.
+fn may_quote_a_secret(event: &Metadata<'_>) -> bool {
+    event.target() == "kube_client::client" && *event.level() == Level::WARN
 }
 
 /// The filter treats an unknown word as a target, so a misspelled level would parse and disable logging.

@@ -11,6 +11,7 @@ mod first_run;
 mod image;
 mod install;
 mod leftovers;
+mod logs;
 mod off_site_copy;
 mod public_paths;
 mod report;
