@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::annotation::workload::MEMBER_ADMITTED;
 use holdfast_crds::names::label;
 use holdfast_reconciler::act::Kind;
 use holdfast_reconciler::observe::Core;
@@ -110,6 +111,8 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
     for pod in &pods {
         world.edit(Kind::Pod, pod.as_str().unwrap(), |pod| {
             pod["metadata"]["labels"][label::API_SERVING] = json!(SERVES);
+            let process = format!("{}/0", pod["metadata"]["uid"].as_str().unwrap());
+            pod["metadata"]["annotations"][MEMBER_ADMITTED] = json!(process);
         });
     }
     world.settle();
