@@ -20,9 +20,10 @@ fn replace(fixture: &Fixture, address: &str, args: &[&str]) -> Command {
     command
         .current_dir(fixture.folder.path())
         .arg(address)
-        .args(args)
         .arg("--rpc-timeout")
-        .arg(format!("{RPC_TIMEOUT}s"));
+        .arg(format!("{RPC_TIMEOUT}s"))
+        // The last value of a flag wins.
+        .args(args);
     command
 }
 
