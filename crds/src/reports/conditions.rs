@@ -794,11 +794,9 @@ reasons! {
 }
 
 reasons! {
-    /// Reasons of [`ConditionType::FederationReady`]. Of several problems, the first in this order is the reason.
+    /// Reasons of [`ConditionType::FederationReady`].
     #[non_exhaustive]
     FederationReason {
-        /// False: this site was declared lost, and has returned.
-        SiteReplaced,
         /// False: two sites have different layouts with one version.
         SplitLayout,
         /// False: several sites are the Writer.
@@ -811,16 +809,10 @@ reasons! {
         ConfigurationInvalid,
         /// False: two sites have one zone.
         ZoneUsedTwice,
-        /// False: new members wait for a confirmation that the earlier ones of their site are lost, or it cannot take effect.
-        SiteLost,
-        /// False: the new members of a lost site are getting their roles.
-        ReplacingSite,
         /// False: the address of a node reaches another one.
         WrongIdentity,
         /// False: a running node does not accept the connection.
         HandshakeFailed,
-        /// False: half of all nodes with a role are down, or more.
-        NoMajority,
         /// False: a node of another site is not connected.
         SiteUnreachable,
         /// False: members wait for the Writer to give them roles.
@@ -837,6 +829,14 @@ reasons! {
         NoWriter,
         /// True.
         Coordinated,
+        /// False: this site was declared lost, and has returned.
+        SiteReplaced,
+        /// False: new members wait for a confirmation that the earlier ones of their site are lost, or it cannot take effect.
+        SiteLost,
+        /// False: the new members of a lost site are getting their roles.
+        ReplacingSite,
+        /// False: half of all nodes with a role are down, or more.
+        NoMajority,
     }
 }
 

@@ -87,8 +87,11 @@ pub(super) fn connect(
     memory: &mut Memory,
 ) -> Result<(), Error> {
     shared.context.may_write()?;
-    memory.remote.is_calm =
-        decision.dials.is_empty() && decision.ready.reason >= FederationReason::NotCoordinated;
+    memory.remote.is_calm = decision.dials.is_empty()
+        && matches!(
+            decision.ready.reason,
+            FederationReason::NotCoordinated | FederationReason::NoWriter | FederationReason::Coordinated
+        );
     let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
     remote_io::dial(shared, &shared.context.http, &endpoints, &decision.dials, &mut memory.remote);
     Ok(())

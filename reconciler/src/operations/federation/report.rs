@@ -15,6 +15,30 @@ use super::{NAMED, probe};
 use crate::garage::AdminUrl;
 use crate::observe::Observation;
 
+/// Of several problems, the first in this order is the reason.
+const ORDER: [Reason; Reason::ALL.len()] = [
+    Reason::SiteReplaced,
+    Reason::SplitLayout,
+    Reason::TwoWriters,
+    Reason::UnrelatedLayout,
+    Reason::FactorDiffers,
+    Reason::ConfigurationInvalid,
+    Reason::ZoneUsedTwice,
+    Reason::SiteLost,
+    Reason::ReplacingSite,
+    Reason::WrongIdentity,
+    Reason::HandshakeFailed,
+    Reason::NoMajority,
+    Reason::SiteUnreachable,
+    Reason::AwaitingWriter,
+    Reason::SiteSilent,
+    Reason::WaitingForLayout,
+    Reason::NotObserved,
+    Reason::NotCoordinated,
+    Reason::NoWriter,
+    Reason::Coordinated,
+];
+
 /// What `FederationReady` has to say.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
@@ -125,7 +149,7 @@ impl Findings {
     ) -> Condition<Reason> {
         self.of_spec(observation);
         self.of_sites(survey, record, observation);
-        self.problems.sort_by_key(|(reason, _)| *reason);
+        self.problems.sort_by_key(|(reason, _)| ORDER.iter().position(|it| it == reason));
         self.problems.dedup();
         let reason = self.problems.first().map_or(Reason::Coordinated, |(reason, _)| *reason);
         let mut parts: Vec<String> =
