@@ -671,8 +671,8 @@ table! {
             "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node. With gateways, the message may name a Node without which keys and buckets cannot be changed."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
-            "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, a gateway is down, or a node has no free space. The message says which."
-            "Finish or fix what the message names. The condition then updates automatically. For free space, see 'A disk is full' in the troubleshooting guide.";
+            "A hold, a replacement or a rollout is in progress, another operator is working on the site, the layout is changing, a gateway is down, or a node has no free space. The message says which."
+            "Wait, unless the message names something to finish or fix. The condition updates automatically. If a node has no free space, see 'A disk is full' in the troubleshooting guide.";
         NodeAway False Waiting
             "A storage node is down or has just started, or two storage nodes cannot reach each other."
             "If a machine is rebooting, wait for it. Otherwise, NodeLocalPoolsReady shows what is wrong with the member.";
@@ -955,7 +955,7 @@ table! {
             "Wait, unless the message names something to fix. If the member does not come back, NodeLocalPoolsReady shows what is missing. Reverting the change restarts the member again.";
         Waiting False Waiting
             "Some members run an older configuration or have yet to restart, and the next one cannot restart yet. The message says why."
-            "Finish or fix what the message names. The rollout then continues automatically.";
+            "Wait, unless the message names something to finish or fix. The rollout continues automatically.";
         OnDelete False Waiting
             "Some members run an older configuration or have yet to restart, and you must delete their Pods manually. Either spec.updateStrategy says so, or no member can restart without failing requests."
             "Delete the Pods one at a time, as the message says.";
