@@ -7,6 +7,7 @@ pub mod daemon;
 pub mod disks;
 pub mod enter;
 pub mod kubelets;
+pub(crate) mod pod_deletion;
 pub mod tools;
 pub mod wait;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::bed::{Bed, assets, enter, other_checkout, tested_program};
+use crate::bed::{Bed, assets, enter, other_checkout, pod_deletion, tested_program};
 use crate::error::{Doing as _, Error, Result};
 use crate::times::waiting;
 
@@ -44,6 +44,13 @@ impl Bed {
         args: &[&str],
         input: Option<&str>,
     ) -> Result<(String, String)> {
+        match pod_deletion::uid_query(args) {
+            Some(query) => self.delete_pods(args, &query).await,
+            None => self.run_kubectl(args, input).await,
+        }
+    }
+
+    pub(super) async fn run_kubectl(&self, args: &[&str], input: Option<&str>) -> Result<(String, String)> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
         run(self.tool(&kubectl), "kubectl", args, input).await
     }

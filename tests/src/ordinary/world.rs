@@ -193,10 +193,16 @@ impl World {
     /// Runs a line without which the test cannot go on.
     pub(super) async fn must(&self, line: &str) -> Result<String> {
         self.recorder.note(line);
-        let output = self
-            .bed
-            .shell(&format!("cd '{}'\n{line}", self.bed.root.join(&self.site.namespace).display()))
-            .await?;
+        let is_one_command = !line.contains(['\n', '&', '|', ';', '$', '\'', '"']);
+        let output = match line.split(' ').collect::<Vec<_>>().as_slice() {
+            ["kubectl", args @ ..] if is_one_command && bed::pod_deletion::uid_query(args).is_some() => {
+                self.bed.kubectl(args).await?
+            }
+            _ => {
+                let folder = self.bed.root.join(&self.site.namespace);
+                self.bed.shell(&format!("cd '{}'\n{line}", folder.display())).await?
+            }
+        };
         self.recorder.note_output(&output);
         Ok(output)
     }
