@@ -57,14 +57,18 @@ mod tests {
 
     fn query(line: &str) -> Option<String> {
         let query = uid_query(&line.split(' ').collect::<Vec<_>>())?.join(" ");
-        Some(query.split_once(" --ignore-not-found").unwrap().0.to_owned())
+        query.split(" --ignore-not-found").next().map(str::to_owned)
     }
 
     #[test]
     fn the_query_selects_the_pods_that_the_deletion_selects() {
-        assert_eq!(query("-n a delete pods --all --timeout=5m").unwrap(), "-n a get pods");
-        assert_eq!(query("delete pod b --force --grace-period=0").unwrap(), "get pod b");
-        assert_eq!(query("delete pods --all-namespaces -l a=b").unwrap(), "get pods --all-namespaces -l a=b");
+        for (deletion, expected) in [
+            ("-n a delete pods --all --timeout=5m", "-n a get pods"),
+            ("delete pod b --force --grace-period=0", "get pod b"),
+            ("delete pods --all-namespaces -l a=b", "get pods --all-namespaces -l a=b"),
+        ] {
+            assert_eq!(query(deletion).as_deref(), Some(expected));
+        }
     }
 
     #[test]
