@@ -201,22 +201,15 @@ async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> T
 
     // The old disk gets no role, and following the condition's advice removes the machine again.
     machine.power_on();
-    site.wait(
-        &bed,
-        "the old disk named",
-        STEP_TIMEOUT,
-        advises("whose role went to another member".to_owned()),
-    )
-    .await?;
+    let refusal = format!("replaced or removed ({:.16})", old.to_string());
+    let advice = site.wait(&bed, "the old disk named", STEP_TIMEOUT, advises(refusal)).await?;
     assert!(!site.role_ids(&site.member(&bed, "kn-1").await?).await?.contains(&old));
+    let command = advice.split('`').nth(1).ok_or_else(|| format!("no command in: {advice}"))?;
+    bed.shell(&format!("{command} --yes")).await?;
+    let (code, reported) =
+        run_plugin(&bed, &site, &format!("wait {} --for removal --timeout 5m", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
     bed.kubectl(&["label", "node", "kn-2", &format!("{}-", site.pools[0].label())]).await?;
-    let way_out = site
-        .wait(&bed, "the way out", STEP_TIMEOUT, advises("(kubectl delete garagenode".to_owned()))
-        .await?;
-    let commands = way_out.split_once("(kubectl").and_then(|(_, rest)| rest.split_once(')')).unwrap().0;
-    for command in format!("kubectl{commands}").split(", and ") {
-        bed.shell(command).await?;
-    }
     site.wait_up(&bed).await?;
     Ok(())
 }

@@ -159,6 +159,16 @@ fn lacks(
         return startup::unidentified(member_name, pod, process);
     }
     Some(match startup::not_running(member_name, &PROFILE, member_name.node.as_str(), pod) {
+        // A machine whose role went to another one returns as a new member, because its Node still has the pool's labels.
+        NotRunning::Known(problem)
+            if problem.reason == PoolsReason::DiskRefused && member.recorded.is_none() =>
+        {
+            let message = format!(
+                "{}. If this machine should not be a member, run `kubectl holdfast remove -n {} {} {member_name}`",
+                problem.message, site.id.namespace, site.id.name
+            );
+            Problem { message, ..problem }
+        }
         NotRunning::Known(problem) => problem,
         NotRunning::Mounting { problem, .. } if member.pool.markers().is_empty() => problem,
         NotRunning::Mounting { problem, since } => {

@@ -188,6 +188,10 @@ fn a_refusal_names_the_member_its_disk_and_its_node() {
             members.name(1)
         );
         assert!(reported.starts_with("DiskRefused") && reported.contains(&expected), "{reported}");
+        assert!(
+            !reported.contains("holdfast remove"),
+            "a member with a role needs its disk back: {reported}"
+        );
     }
 }
 
