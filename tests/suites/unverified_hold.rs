@@ -201,7 +201,7 @@ async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> T
 
     // The old disk gets no role, and following the condition's advice removes the machine again.
     machine.power_on();
-    let refusal = format!("replaced or removed ({:.16})", old.to_string());
+    let refusal = format!("replaced or removed ({old:.16})");
     let advice = site.wait(&bed, "the old disk named", STEP_TIMEOUT, advises(refusal)).await?;
     assert!(!site.role_ids(&site.member(&bed, "kn-1").await?).await?.contains(&old));
     let command = advice.split('`').nth(1).ok_or_else(|| format!("no command in: {advice}"))?;
