@@ -1,12 +1,14 @@
 //! Kubernetes or Garage loses what it knew.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_tests::bed::daemon::Daemon;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::proxy::Fault;
 use holdfast_tests::site::{condition, secret};
 use holdfast_tests::suite::TestResult;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::support::{
@@ -297,6 +299,15 @@ impl Empty {
         Ok(serde_json::from_str(
             &request.bearer_auth(&self.token).send().await?.error_for_status()?.text().await?,
         )?)
+    }
+}
+
+/// The next test needs the same ports, also after a failure.
+impl Drop for Empty {
+    fn drop(&mut self) {
+        while self.daemon.is_running() && self.daemon.signal(Signal::SIGKILL).is_ok() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 }
 
