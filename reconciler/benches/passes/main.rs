@@ -52,7 +52,7 @@ fn main() {
         Some("sites") => sites::serve(number(1), number(2)),
         Some("settle") => block_on(async {
             let reconciler = Reconciler::start(&arguments[1]).await;
-            reconciler.round(3 * reconciler.all.len()).await;
+            reconciler.round(number(2) * reconciler.all.len()).await;
         }),
         Some("measure") => println!("{}", json!(measure(number(1), number(2), number(3)))),
         _ if arguments.iter().any(|argument| argument == "--bench") => long(&arguments),
@@ -77,8 +77,10 @@ impl Sites {
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().strip_prefix("serves ").expect("the sites are not served").to_owned();
         let sites = Self(child, address);
-        // Another process writes the initial status, so that nothing is left to write here.
-        assert!(role(&["settle", &sites.1]).status().unwrap().success());
+        // Another process writes the initial status, so that nothing is left to write here. It also writes the ledger, of which
+        // a reconcile adds eight entries.
+        let rounds = (3 + nodes.div_ceil(8)).to_string();
+        assert!(role(&["settle", &sites.1, &rounds]).status().unwrap().success());
         sites
     }
 }

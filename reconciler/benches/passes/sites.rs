@@ -20,6 +20,8 @@ use serde_json::{Value, json};
 /// What one Garage site answers.
 struct Site {
     by_call: HashMap<&'static str, String>,
+    /// The tokens that hold the operator's ledger.
+    tokens: Mutex<Vec<Value>>,
 }
 
 /// Everything that is served.
@@ -60,6 +62,11 @@ rpc_request_counter{rpc_endpoint="garage_rpc/system.rs/SystemRpc",to="1111111111
 
 /// Serves `clusters` sites of `nodes` nodes each, until standard input ends.
 pub fn serve(clusters: usize, nodes: usize) {
+    // An unexpected request must fail the benchmark. A panic would end only its connection, which the reconciler tolerates.
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("{panic}");
+        std::process::exit(1);
+    }));
     let garage = TcpListener::bind("0.0.0.0:0").unwrap();
     let port = garage.local_addr().unwrap().port();
     let mut served = Served {
@@ -127,7 +134,7 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
         });
     }
     let core = world.garage().core.unwrap();
-    served.sites.push(Site { by_call: answers(&core) });
+    served.sites.push(Site { by_call: answers(&core), tokens: Mutex::default() });
     let objects = served.objects.get_mut().unwrap();
     for (kind, _, plural) in LISTS {
         let of_kind = world.of(kind).into_iter().map(|object| {
@@ -320,6 +327,18 @@ fn admin(served: &Served, stream: &TcpStream, request: &Request) -> Option<(u16,
         }
         let info = json!({"success": {id.to_string(): node_info(id)}, "error": {}});
         return Some((200, info.to_string()));
+    }
+    if call == "ListAdminTokens" {
+        return Some((200, json!(*served.sites[site].tokens.lock().unwrap()).to_string()));
+    }
+    if call == "CreateAdminToken" {
+        served.writes.fetch_add(1, Ordering::Relaxed);
+        let mut tokens = served.sites[site].tokens.lock().unwrap();
+        let mut token: Value = serde_json::from_slice(&request.body).unwrap();
+        token["id"] = json!(format!("{:024x}", tokens.len()));
+        token["created"] = json!(jiff::Timestamp::now());
+        tokens.push(token.clone());
+        return Some((200, token.to_string()));
     }
     match served.sites[site].by_call.get(call) {
         Some(answer) => Some((200, answer.clone())),
