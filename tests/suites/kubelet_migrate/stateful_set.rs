@@ -345,6 +345,12 @@ async fn no_member_starts_while_its_old_pod_runs(bed: Arc<Bed>) -> TestResult {
     let_pass(Duration::from_secs(20)).await;
     assert_eq!(release.pods().await?, "garage-0 garage-1 garage-2");
     assert_eq!(release.migrate(&["--verify"]).await?.0, Some(3));
+
+    // A member finds the old Pods in the list of peers that Garage saves once a minute. An identity has 32 bytes.
+    let has_peer = format!("test $(wc -c <{}/peer_list) -gt 32", claims::path(FIRST, "metadata"));
+    for node in &names {
+        eventually("Garage has saved a peer", async || Ok(nodes.shell(node, &has_peer).await?)).await?;
+    }
     *SCENARIO.lock().await = Some((release, nodes));
     Ok(())
 }
