@@ -29,11 +29,12 @@ pub fn suite() -> Suite {
         vec![
             test!(Ci, a_suspended_site_allows_no_eviction),
             test!(Soak, no_node_may_go_down_while_a_secret_of_the_members_is_missing),
-            test!(Soak, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
             test!(Ci, a_pod_passes_restricted_with_the_profile_of_its_container),
             test!(Ci, a_client_certificate_of_version_1_is_accepted),
             test!(Ci, the_administrator_of_a_namespace_can_use_the_plugin),
             test!(Ci, a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_member),
+            // The claims keep their larger request, so this follows the test that limits storage.
+            test!(Soak, a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
             test!(Ci, evictions_wait_for_the_proof_of_a_replacement),
             test!(Ci, a_hold_stops_its_member_only_behind_a_closed_budget),
             test!(Ci, a_sidecar_does_not_keep_a_restore_from_ending),
