@@ -6,9 +6,9 @@ use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Pace;
 use holdfast_tests::plugin::Running;
-use holdfast_tests::site::{Member, Site};
+use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::suite::TestResult;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{OBJECTS, write};
 use crate::gateways::{self, Clients, beside};
@@ -155,7 +155,12 @@ async fn stop(admin: &Admin, member: &str) -> Result<()> {
         admin.run(&format!("hold {member} --unverified --yes"), 0).await
     })
     .await?;
-    admin.hold_reason("Stopped").await
+    // H19: if the proof of an earlier test is still valid, the disk may even be wiped.
+    let has_stopped = |site: &Value| {
+        let hold = condition(site, "NodeLocalOutOfService");
+        if hold["reason"] == "Stopped" || hold["status"] == "True" { Ok(()) } else { Err(hold.to_string()) }
+    };
+    Ok(admin.site.wait(&admin.bed, "the member has stopped", WITHIN, has_stopped).await?)
 }
 
 pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: Arc<Bed>) -> TestResult {
