@@ -17,6 +17,7 @@ use serde_json::json;
 /// An image of the simulated kubelet that has a shell.
 const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
 const OBJECTS: usize = 20;
+const FROZEN: &str = "no claim may be created now";
 
 /// What was written to the default group before anything happened.
 static WRITTEN: OnceLock<Load> = OnceLock::new();
@@ -188,6 +189,31 @@ async fn claims_are_expanded_and_the_group_grows_but_does_not_lose_members(bed: 
     Ok(())
 }
 
+/// Refuses the creation of claims, except in a dry run. Returns when that applies to a copy of the claim `existing`.
+async fn freeze_claims(admin: &Admin, existing: &str) -> Result<()> {
+    let version = "admissionregistration.k8s.io/v1";
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["persistentvolumeclaims"]});
+    let policy = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": {"name": "frozen"},
+        "spec": {"matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "request.dryRun", "reason": "Forbidden", "message": FROZEN}]},
+    });
+    let binding = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": {"name": "frozen"},
+        "spec": {"policyName": "frozen", "validationActions": ["Deny"]},
+    });
+    admin.bed.apply(&yaml(&[policy, binding])?).await?;
+    // Admission comes before the check for an object of the same name, so this never creates one.
+    let copy = admin.kubectl(&format!("get pvc {existing} -o json")).await?;
+    eventually("the policy applies", async || {
+        match admin.bed.kubectl_with(&["create", "-f", "-"], Some(&copy)).await {
+            Err(error) if error.to_string().contains(FROZEN) => Ok(()),
+            other => Err(format!("{other:?}").into()),
+        }
+    })
+    .await
+}
+
 async fn an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
     let mut site = Site::new(assets::GARAGE);
@@ -223,14 +249,23 @@ async fn an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted(be
     admin.run("status", 0).await?;
     assert!(admin.run("replace-claims cellar --new data --yes", 3).await?.contains("--new all"));
 
-    // A quota that forbids new claims interrupts the command after it has deleted the old ones.
+    // The command learns of a quota from a dry run, and deletes nothing.
+    let command = "replace-claims cellar --new all --yes";
     admin.kubectl("create quota none --hard=persistentvolumeclaims=0").await?;
     admin
         .kubectl("wait quota/none --for=jsonpath={.status.hard.persistentvolumeclaims}=0 --timeout=10m")
         .await?;
-    assert!(admin.run("replace-claims cellar --new all --yes", 1).await?.contains("quota"));
+    assert!(admin.run(command, 3).await?.contains("exceeded quota"));
+    assert_eq!(admin.volume_of("metadata-cellar-0").await?, "kn-13-first-metadata");
+    assert_eq!(admin.volume_of("cellar-disk").await?, "kn-13-first-data");
     admin.kubectl("delete quota none").await?;
-    eventually("the command continues", || admin.run("replace-claims cellar --new all --yes", 0)).await?;
+
+    // A refusal that the dry run does not show interrupts the command after it has deleted the old claims.
+    freeze_claims(&admin, "cellar-disk").await?;
+    assert!(eventually("the command is interrupted", || admin.run(command, 1)).await?.contains(FROZEN));
+    assert_eq!(admin.kubectl("get pvc cellar-disk --ignore-not-found -o name").await?, "");
+    admin.kubectl("delete validatingadmissionpolicybinding frozen").await?;
+    eventually("the command continues", || admin.run(command, 0)).await?;
 
     claims::add_volumes(&bed, "kn-14", FIRST).await?;
     admin.release_and_replace("cellar").await?;
