@@ -231,6 +231,10 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
 pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (member, load) = (admin.member_on("kn-1").await?, write(&admin, "pruned", 42_000).await?);
+    // The manifest that is applied again has no gateway, so the role of one from an earlier test would block the replacement (E7).
+    beside::scale(&admin, 0).await?;
+    gateways::serving(&admin, 0).await?;
+    assert!(gateways::roles(&admin.site, &admin.site.member(&bed, "kn-1").await?).await?.is_empty());
     stop(&admin, &member).await?;
     let mut run = admin.start(&format!("replace-disk {member} --unverified --yes --keep-waiting"))?;
     run.prints("The new claims have no volumes yet").await?;
