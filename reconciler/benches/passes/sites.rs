@@ -267,12 +267,17 @@ fn kubernetes(served: &Served, _: &TcpStream, request: &Request) -> Option<(u16,
         let counts = [&served.reads, &served.calls, &served.writes].map(|n| n.swap(0, Ordering::Relaxed));
         return Some((200, json!(counts).to_string()));
     }
+    // N159: the dry run of a member's next Pod. It is not counted, because it depends on the time and not on the reconciles.
+    if request.method == "POST" && request.path.ends_with("/pods") && request.query.contains("dryRun=All") {
+        return Some((201, String::from_utf8(request.body.clone()).unwrap()));
+    }
     let parts: Vec<&str> = request.path.split('/').collect();
     let at = parts.iter().position(|part| LISTS.iter().any(|(_, _, plural)| part == plural)).unwrap();
     let (_, version, plural) = LISTS.iter().find(|(_, _, plural)| *plural == parts[at]).unwrap();
     let mut objects = served.objects.lock().unwrap();
     let objects = objects.get_mut(plural).unwrap();
     let Some(name) = parts.get(at + 1) else {
+        assert_eq!(request.method, "GET", "{}", request.path);
         if request.query.contains("watch=true") {
             return None;
         }
