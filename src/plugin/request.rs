@@ -29,6 +29,16 @@ impl Mode {
     }
 }
 
+/// The warnings that `current` adds to the plan that was shown, or `None` if that plan may no longer be applied.
+///
+/// Warnings quote the status, which the operator may change at any time. A new one therefore stops only a request that the user
+/// confirmed without it.
+pub fn added_warnings(shown: &Plan, mut current: Plan, was_confirmed: bool) -> Option<Vec<String>> {
+    let mut added = std::mem::replace(&mut current.warnings, shown.warnings.clone());
+    added.retain(|warning| !shown.warnings.contains(warning));
+    (current == *shown && (added.is_empty() || !was_confirmed)).then_some(added)
+}
+
 /// Asks on a terminal; without one the answer is no.
 pub fn confirm(plan: &Plan) -> Result<(), Failure> {
     ask(&format!("{}.\n{}", plan.means, plan.cost))
@@ -47,5 +57,34 @@ pub fn ask(stake: &str) -> Result<(), Failure> {
         Ok(())
     } else {
         Err(Failure::expected(code::ACT, "nothing was changed"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hold_of(member: &str, warnings: &[&str]) -> Plan {
+        Plan {
+            key: "hold",
+            value: Some(member.to_owned()),
+            also: Vec::new(),
+            means: String::new(),
+            then: String::new(),
+            warnings: warnings.iter().map(|&it| it.to_owned()).collect(),
+            cost: "",
+        }
+    }
+
+    #[test]
+    fn a_new_warning_stops_only_a_request_that_was_confirmed_without_it() {
+        let shown = hold_of("a", &["b is down"]);
+        let worse = || hold_of("a", &["b is down", "c is down"]);
+        assert_eq!(added_warnings(&shown, worse(), false), Some(vec!["c is down".to_owned()]));
+        assert_eq!(added_warnings(&shown, worse(), true), None);
+        for was_confirmed in [false, true] {
+            assert_eq!(added_warnings(&shown, hold_of("a", &[]), was_confirmed), Some(Vec::new()));
+            assert_eq!(added_warnings(&shown, hold_of("c", &["b is down"]), was_confirmed), None);
+        }
     }
 }

@@ -227,7 +227,7 @@ impl Cluster {
     ) -> Result<(), Failure> {
         let dry_run = mode == Mode::DryRun;
         let mut site = Box::pin(self.site(name)).await?;
-        let planned = plan(&site)?;
+        let mut planned = plan(&site)?;
         for warning in &planned.warnings {
             eprintln!("warning: {warning}");
         }
@@ -238,10 +238,14 @@ impl Cluster {
         while !Box::pin(self.write(&site, &planned, dry_run, left == 1)).await? {
             left -= 1;
             site = Box::pin(self.site(name)).await?;
-            if plan(&site)? != planned {
+            let Some(added) = request::added_warnings(&planned, plan(&site)?, ask) else {
                 let what =
                     format!("{} changed in the meantime, so nothing was done: run it again", site.name());
                 return Err(Failure::error(what));
+            };
+            for warning in added {
+                eprintln!("warning: {warning}");
+                planned.warnings.push(warning);
             }
         }
         print_result(&site, &planned, mode)
@@ -380,6 +384,18 @@ mod tests {
         let failure = cluster.perform("site-a", changing, false, Mode::Write).await.unwrap_err();
         assert!(failure.what.contains("nothing was done"), "{}", failure.what);
         assert_eq!((failure.code, writes.load(Ordering::SeqCst)), (code::ERROR, 1));
+    }
+
+    #[tokio::test]
+    async fn a_warning_that_quotes_a_changing_status_does_not_stop_a_request() {
+        let (cluster, writes) = busy(2);
+        let quoting = |site: &Site| {
+            let mut plan = request::verify(site, false, jiff::Timestamp::UNIX_EPOCH)?;
+            plan.warnings.extend(site.cluster.metadata.resource_version.clone());
+            Ok(plan)
+        };
+        cluster.perform("site-a", quoting, false, Mode::Write).await.unwrap();
+        assert_eq!(writes.load(Ordering::SeqCst), 3);
     }
 
     async fn verify(cluster: &Cluster) -> Result<(), Failure> {
