@@ -48,7 +48,8 @@ pub async fn full_data_and_metadata_disks_are_named_and_fixed_before_it_is_true(
     bed.disks.free(other, &pool.metadata())?;
     if std::env::var("HOLDFAST_GARAGE").is_ok_and(|garage| garage.starts_with("2.0.")) {
         // Until a scrub completes, a block that Garage reports as present may be an empty file.
-        fixture.reason_with("PreconditionsNotMet", &[&full_id[..16], "failed block writes", "scrub"]).await?;
+        let words = [&full_id[..16], &other_id[..16], "failed block writes", "scrub"];
+        fixture.reason_with("PreconditionsNotMet", &words).await?;
         // No later test could prove this site, so it is not given back.
         return Ok(());
     }

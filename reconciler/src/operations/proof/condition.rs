@@ -187,7 +187,7 @@ fn phase_name(phase: Phase) -> &'static str {
 }
 
 /// At most [`NAMED`] of a list, and how many more there are.
-fn listed(items: impl Iterator<Item = String>) -> String {
+pub(super) fn listed(items: impl Iterator<Item = String>) -> String {
     list::some_of(items, NAMED)
 }
 

@@ -1,5 +1,6 @@
 //! The preconditions of a proof. A failed one pauses the proof without resetting it.
 
+use super::condition::listed;
 use super::turns::Evaluation;
 use crate::observe::evaluate::{self, Room};
 use holdfast_crds::reports::status::{NodeStage, Phase};
@@ -70,14 +71,15 @@ impl Evaluation<'_> {
                 }
             }
         }
-        if let Some((id, since)) =
-            self.facts.storage.iter().find_map(|id| Some((*id, self.unscrubbed.get(id)?)))
-        {
+        let mut unscrubbed = self.facts.storage.iter().filter_map(|id| Some((*id, self.unscrubbed.get(id)?)));
+        if let Some((id, since)) = unscrubbed.next() {
+            let others = listed(unscrubbed.map(|(id, _)| id.short()));
+            let too = if others.is_empty() { others } else { format!(", and for the same reason {others}") };
             return Some((
                 format!(
                     "storage node {} had no free space at {since} while it ran a Garage older than 2.3.0, \
                      which does not detect failed block writes, and no scrub has completed on it since (it \
-                     now runs {})",
+                     now runs {}): scrub that node{too}",
                     id.short(),
                     self.version(id),
                 ),

@@ -252,6 +252,25 @@ fn an_old_garage_that_had_no_free_space_needs_a_scrub() {
     assert_eq!(w.garage.missing(1), 0);
 }
 
+/// A scrub can take days, so the administrator must learn at once of each one that is needed.
+#[test]
+fn every_node_that_needs_a_scrub_is_named() {
+    let mut w = World::new(Garage::new(7, GarageVersion::V200, 3, 0), SiteRole::Unset);
+    w.run(60, 60).unwrap();
+    for is_full in [true, false] {
+        w.garage.fill(0, true, is_full);
+        w.garage.fill(2, false, is_full);
+        w.run(120, 60).unwrap();
+    }
+    w.request("one");
+    for (scrubbed, named) in [(1, [true, false, true]), (0, [false, false, true])] {
+        w.garage.scrub(scrubbed);
+        w.run(120, 60).unwrap();
+        assert_eq!(w.reason(), "PreconditionsNotMet");
+        assert_eq!([0, 1, 2].map(|x| message(&w).contains(&identity(x).short())), named, "{}", message(&w));
+    }
+}
+
 /// A clock that is behind would date it before a scrub that came first.
 #[test]
 fn a_wrong_clock_does_not_date_a_full_disk() {
