@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use holdfast_reconciler::garage::missing_blocks::{Call, collect};
 use holdfast_reconciler::garage::{Nodes, RepairKind};
 use holdfast_tests::bed::assets;
+use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::content;
 use serde_json::{Value, json};
 
 use super::access::scoped_token;
 use super::garages::Error;
 use super::replacing::fail;
-use super::stopping::until;
+use super::stopping::{WITHIN, until};
 use super::{Fixture, OBJECT, OBJECTS, end, expect_output, program};
 
 const KEY: &str = "a b+c&key=%2F/\"é\"\u{1b}[2J\u{9b}\n";
@@ -45,17 +47,22 @@ async fn lose_two_blocks(fixture: &Fixture) -> Result<BTreeSet<String>, Error> {
     store.put_part("big", &store.begin_upload("big").await?, content("part", OBJECT)).await?;
     until("the new blocks have three copies", async || has_copies(OBJECTS + 2).await).await?;
     let lost: Vec<PathBuf> = files(fixture)?.difference(&before).cloned().collect();
-    lost.iter().try_for_each(fs::remove_file)?;
 
-    let client = fixture.garages.client(0);
-    for node in &fixture.garages.nodes {
-        client.launch_repair(node.id, RepairKind::Blocks).await?;
-    }
-    until("the nodes list the blocks", async || {
+    let (client, deadline) = (fixture.garages.client(0), Deadline::new(WITHIN, Duration::from_millis(300)));
+    loop {
+        // A write returns before its third copy is stored, so that of the second object can bring the shared block back.
+        if lost.iter().any(|file| file.exists()) {
+            lost.iter().filter(|file| file.exists()).try_for_each(fs::remove_file)?;
+            for node in &fixture.garages.nodes {
+                client.launch_repair(node.id, RepairKind::Blocks).await?;
+            }
+        }
         let lists = client.list_block_errors(Nodes::All).await?.0;
-        Ok(lists.into_values().flatten().map(|list| list.missing).sum::<u64>() == 6)
-    })
-    .await?;
+        if lists.values().flatten().map(|list| list.missing).sum::<u64>() == 6 {
+            break;
+        }
+        deadline.pause(format!("the nodes do not list {lost:?}: {lists:?}")).await?;
+    }
     Ok(lost.iter().filter_map(|file| Some(file.file_stem()?.to_str()?.to_owned())).collect())
 }
 

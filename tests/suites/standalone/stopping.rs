@@ -19,7 +19,7 @@ use super::{Fixture, OBJECT, OBJECTS, end, program};
 
 /// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
 const RPC_TIMEOUT: u64 = 30;
-const WITHIN: Duration = Duration::from_secs(240);
+pub const WITHIN: Duration = Duration::from_secs(240);
 const PACE: Pace = Pace { object_size: OBJECT, pause: Duration::from_millis(300), writers: 1 };
 
 /// What a command says when Garage answered late.
