@@ -149,7 +149,7 @@ finish() {
 }
 
 if [ "$tier" = quick ]; then
-  echo "On two cores, this takes about 13 minutes in a new clone, and about 6 once everything is built."
+  echo "On two fast cores, this takes about 7 minutes in a new clone, and about 4 once everything is built."
   tests/needs.sh demo || exit
   steps=5
   prepare 'Get Kubernetes and Garage, and build the programs' make --no-print-directory demo-programs
