@@ -12,6 +12,7 @@ use holdfast_tests::load::Load;
 use holdfast_tests::site::{Member, Pool, Site, condition, yaml};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 /// An image of the simulated kubelet that has a shell.
@@ -53,6 +54,23 @@ fn written() -> Result<&'static Load> {
 
 fn blocks(bed: &Bed, node: &str, set: &str) -> Result<usize> {
     Ok(bed.disks.blocks(node, &claims::path(set, "data"))?.len())
+}
+
+/// Runs `step` once the hold has noticed that Garage on `node` is frozen, and then lets Garage continue.
+async fn while_frozen<T, F: Future<Output = Result<T>>>(
+    admin: &Admin,
+    node: &str,
+    step: impl FnOnce() -> F,
+) -> Result<T> {
+    let member = admin.site.member(&admin.bed, node).await?;
+    admin.bed.signal(&admin.site.namespace, &member, Signal::SIGSTOP)?;
+    let outcome = async {
+        admin.hold_reason("QuorumLost").await?;
+        step().await
+    }
+    .await;
+    admin.bed.signal(&admin.site.namespace, &member, Signal::SIGCONT)?;
+    outcome
 }
 
 async fn the_example_comes_up_and_its_members_find_each_other_after_a_restart_of_all(
@@ -101,11 +119,22 @@ async fn a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_po
     assert!(admin.eviction_is_refused(&other).await?);
     assert!(admin.run(&format!("{replace_claims} --dry-run"), 0).await?.contains(old));
     assert!(admin.run(&replace_claims, 3).await?.contains("add --yes"));
-    assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, old);
-    // The second run finds nothing left to do.
-    for _ in 0..2 {
-        admin.run(&format!("{replace_claims} --yes"), 0).await?;
-    }
+    let command = format!("{replace_claims} --yes");
+    // Another member answers late. The command changes nothing until it answers again.
+    let mut running = while_frozen(&admin, "kn-3", async || {
+        let mut running = admin.start(&command)?;
+        running.prints("QuorumLost").await?;
+        assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, old);
+        Ok(running)
+    })
+    .await?;
+    running.prints("is deleted and created again").await?;
+    running.ends(0).await?;
+    // A member that stays silent is a reason to refuse.
+    let refusal = while_frozen(&admin, "kn-3", async || admin.run(&command, 3).await).await?;
+    assert!(refusal.contains("error: another member is down"), "{refusal}");
+    admin.wait_for("hold").await?;
+    assert!(admin.run(&command, 0).await?.contains("is already deleted"));
     assert_eq!(
         admin.kubectl(&format!("get pv {old} -o jsonpath={{.spec.persistentVolumeReclaimPolicy}}")).await?,
         "Retain"

@@ -2,6 +2,7 @@
 //!
 //! Every step is derived from the objects as they are now, so an interrupted command continues when it is run again.
 
+mod others;
 #[cfg(test)]
 mod sharing_tests;
 
@@ -14,7 +15,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
+use self::others::{LONGEST_WAIT, Next};
 use crate::backend::disk::New;
 use crate::cluster::{Cluster, Site};
 use crate::helper_pod::{self, await_deletion};
@@ -48,17 +51,42 @@ struct Held {
 }
 
 impl Held {
-    /// Reads the member, and refuses unless it is stopped. `replaced` are the claims that it will not use again.
+    /// Reads the member, and refuses unless it is stopped and the others answer. `replaced` are the claims that it will not use again.
     async fn read(
         api: &Cluster,
         cluster: &str,
         word: &str,
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
-        let site = api.site(cluster).await?;
-        let member = Member::read(api, &site, &request::member_named(&site, word)?).await?;
-        let since = member.stopped(&site).permits(&member.name, member.keeps_some(replaced))?;
-        Ok(Self { site, member, since })
+        let mut begun: Option<Instant> = None;
+        loop {
+            let site = api.site(cluster).await?;
+            let member = Member::read(api, &site, &request::member_named(&site, word)?).await?;
+            let (stopped, keeps_some) = (member.stopped(&site), member.keeps_some(replaced));
+            stopped.has_ended(&member.name, keeps_some)?;
+            let permitted = stopped.permits(&member.name, keeps_some);
+            match others::next(&site, begun.map(|begun| begun.elapsed())) {
+                Next::Continue => return Ok(Self { since: permitted?, site, member }),
+                Next::Wait(reported) if begun.is_none() => {
+                    let limit = LONGEST_WAIT.as_secs();
+                    eprintln!(
+                        "waiting up to {limit} s for the other members to answer; the hold reports {reported}"
+                    );
+                    begun = Some(Instant::now());
+                }
+                Next::Wait(_) => {}
+                Next::Refuse(reported) => {
+                    permitted?;
+                    let what = format!(
+                        "another member did not answer, and the hold now reports {reported}. Run `kubectl holdfast wait{} --for hold`, \
+                         and then this command again",
+                        site.arguments()
+                    );
+                    return Err(Failure::with(code::ACT, what));
+                }
+            }
+            tokio::time::sleep(helper_pod::POLL).await;
+        }
     }
 
     fn step(&self, (mounted, found): (&Mounted, &Found)) -> Result<ClaimAction, Failure> {

@@ -62,8 +62,8 @@ impl Stopped<'_> {
         let since = self.has_ended(member, keeps_some)?;
         if self.site.has_hold_reason(OutOfServiceReason::QuorumLost) {
             let what = format!(
-                "another member is down, so the site may need the volumes of {member}. Bring that member back, or run `kubectl \
-                 holdfast release{}`",
+                "another member is down or does not answer, so the site may need the volumes of {member}. Bring that member back, \
+                 or run `kubectl holdfast release{}`",
                 self.site.arguments()
             );
             return Err(Error::refused(what));
