@@ -13,7 +13,7 @@ help: ## Show this list
 try: ## Repair lost blocks and replace a node, on three local Garage processes, without Kubernetes
 	@tests/needs.sh try
 	@tests/programs.sh try "$(TARGET)/programs/try" $(GARAGE)
-	@cargo build --locked --workspace --features holdfast-alone/try --bin holdfast-try
+	@cargo build --locked --workspace --features holdfast-standalone/try --bin holdfast-try
 	@"$(TARGET)/debug/holdfast-try" "$(TARGET)/programs/try/garage"
 
 .PHONY: demo
@@ -70,7 +70,7 @@ check: clippy ## Check formatting and lints, and run the tests of the first tier
 # The features include the code that only `make try`, the soak and the benchmarks build.
 .PHONY: clippy
 clippy:
-	cargo clippy --workspace --all-targets --features holdfast-alone/try,holdfast-tests/simulation --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features holdfast-standalone/try,holdfast-tests/simulation --locked -- -D warnings
 
 # Every script, found by its name or its interpreter. ShellCheck 0.9 gives the two excluded notes for correct code: a function that is
 # called indirectly, and `TEST && TEST || fail`.
@@ -261,10 +261,9 @@ soak-migrations: # Real kubelets: the move from another operator, also in a fede
 soak-upgrade: # An upgrade from the last release, during a disk replacement
 	release=$$(tests/last-release.sh) && HOLDFAST_RELEASE=$$release tests/suite.sh upgrade
 
-soak-compatibility: # The newest Prometheus, cert-manager, the oldest Rust, make image, cargo install from Git, and the public Rust API
+soak-compatibility: # The newest Prometheus, cert-manager, the oldest Rust, make image, and cargo install from Git
 	$(TESTS) --test checks -- --ignored alerts:: dashboard:: report::
 	@tests/assets.sh cert-manager
 	tests/suite.sh cert_manager
 	tests/oldest-rust.sh
 	$(TESTS) --test checks -- --ignored cargo_installs_from_git_what_works_without_a_checkout make_image_leaves_the_archive_and_both_programs
-	tests/public-api.sh

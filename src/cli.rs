@@ -38,23 +38,11 @@ pub enum Command {
     /// Validate manifests before you apply them, and find what the operator cannot run.
     Lint(lint::Args),
     // The five below need no Kubernetes.
-    #[group(skip)]
-    Verify {
-        #[command(flatten)]
-        waits: holdfast_alone::cli::Waits,
-        #[command(flatten)]
-        args: holdfast_alone::cli::Verify,
-    },
-    #[group(skip)]
-    Replace {
-        #[command(flatten)]
-        waits: holdfast_alone::cli::Waits,
-        #[command(flatten)]
-        args: holdfast_alone::cli::Replace,
-    },
-    Status(holdfast_alone::cli::Status),
-    MayStop(holdfast_alone::cli::MayStop),
-    MissingBlocks(holdfast_alone::cli::MissingBlocks),
+    Verify(holdfast_standalone::cli::Verify),
+    Replace(holdfast_standalone::cli::Replace),
+    Status(holdfast_standalone::cli::Status),
+    MayStop(holdfast_standalone::cli::MayStop),
+    MissingBlocks(holdfast_standalone::cli::MissingBlocks),
     /// Refuse a disk on which Garage would harm the site. Runs as an init container.
     #[command(hide = true)]
     CheckDisks(check_disks::Args),

@@ -26,15 +26,11 @@ fn main() -> ExitCode {
         cli::Command::Crds(args) => commands::crds::main(&args),
         cli::Command::Convert(args) => commands::convert::run(&args),
         cli::Command::Lint(args) => commands::lint::main(&args),
-        cli::Command::Verify { waits, args } => {
-            holdfast_alone::verify_with(&args, waits, &Timings::default())
-        }
-        cli::Command::Replace { waits, args } => {
-            holdfast_alone::replace_with(&args, waits, &Timings::default())
-        }
-        cli::Command::Status(args) => holdfast_alone::status(&args),
-        cli::Command::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::default()),
-        cli::Command::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
+        cli::Command::Verify(args) => holdfast_standalone::verify(&args, &Timings::default()),
+        cli::Command::Replace(args) => holdfast_standalone::replace(&args, &Timings::default()),
+        cli::Command::Status(args) => holdfast_standalone::status(&args),
+        cli::Command::MayStop(args) => holdfast_standalone::may_stop(&args, &Timings::default()),
+        cli::Command::MissingBlocks(args) => holdfast_standalone::missing_blocks(&args),
         cli::Command::CheckDisks(args) => commands::check_disks::main(&args),
         cli::Command::DiskTask(args) => commands::disk_task::main(&args),
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),

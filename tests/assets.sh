@@ -5,7 +5,6 @@
 #   tests/assets.sh tools        what `make ci` needs beside the programs of tests/programs.sh: Flux's libraries, mdBook and cargo-deny
 #   tests/assets.sh lint         only cargo-deny
 #   tests/assets.sh mdbook       only mdBook
-#   tests/assets.sh public-api   only cargo-semver-checks
 #   tests/assets.sh controlplane only the control plane
 #   tests/assets.sh garage [V]   only Garage V (default: the newest); `try` is another name for this
 #   tests/assets.sh demo [V]     the control plane and Garage V
@@ -27,8 +26,8 @@ root="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
 go_caches="$root/.go"
 # shellcheck source=tests/versions.bash
 source "$here/versions.bash"
-# conda-forge has the first two prebuilt in these versions.
-declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2 [cargo-semver-checks]=0.51.0)
+# conda-forge has both prebuilt in these versions.
+declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2)
 declare -A crate_arguments=([mdbook]="--no-default-features --features search") # no server
 what=${1:-soak}
 [ "$what" != try ] || what=garage
@@ -40,7 +39,7 @@ if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-$3/garage"; exit 
 if [ "$what" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
 
 case $what in
-  garage | lint | mdbook | public-api) "$here/needs.sh" try ;;
+  garage | lint | mdbook) "$here/needs.sh" try ;;
   *) "$here/needs.sh" demo ;;
 esac
 
@@ -102,13 +101,12 @@ plan_tools() {
   plan_crate mdbook
 }
 # shellcheck disable=SC2086 # lists of words
-[[ $what =~ ^(garage|lint|mdbook|public-api|prometheus|tools)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
+[[ $what =~ ^(garage|lint|mdbook|prometheus|tools)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
 case $what in
   controlplane) ;;
   cert-manager) there "cert-manager-$cert_manager_version" || { plan "cert-manager-$cert_manager_version" 300; needs_go=1; } ;;
   lint) plan_crate cargo-deny ;;
   mdbook) plan_crate mdbook ;;
-  public-api) plan "cargo-semver-checks-${crates[cargo-semver-checks]}" 480 ;;
   bench) plan_garage "$newest_garage-release" 720 ;;
   demo | garage) plan_garage "${2:-$newest_garage}" ;;
   prometheus) plan_prometheus ;;

@@ -12,5 +12,5 @@ else
 fi
 rustc --version | grep -F "rustc $version "
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/oldest-rust
-cargo build --locked --workspace --bins --features holdfast-alone/try
+cargo build --locked --workspace --bins --features holdfast-standalone/try
 for program in garage-holdfast kubectl-holdfast; do "$CARGO_TARGET_DIR/debug/$program" --version; done

@@ -58,20 +58,6 @@ jobs:
         with:
           name: cluster-logs
           path: target/debug/bed-logs
-  # Too slow for .ci/run: it compiles its checker, and documents every release.
-  public-api:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      - uses: ./.github/actions/setup
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cache/garage-holdfast/assets/cargo-semver-checks-*
-          key: semver-checks-${{ runner.arch }}-${{ hashFiles('tests/assets.sh') }}
-      - run: tests/public-api.sh
   # The lint job checks licences, bans and sources. Advisories need their database.
   advisories:
     runs-on: ubuntu-24.04

@@ -73,9 +73,6 @@ pub enum RotationStep {
     Retire,
 }
 
-/// The name in earlier releases.
-pub use RotationStep as Step;
-
 /// Decides (K2, K3). One thing at a time: a next CA is not published while a previous one is still there.
 pub fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> RotationStep {
     let since = |t: Timestamp| now.as_second() - t.as_second();

@@ -1,10 +1,8 @@
 //! The one typed model of `garage.rajsingh.info`: types, names, validation rules, conversion.
 //!
-//! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once. `compat` keeps the paths of
-//! earlier releases.
+//! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once.
 
 pub mod buckets;
-mod compat;
 pub mod ids;
 pub mod lint;
 pub mod names;
@@ -14,5 +12,3 @@ pub mod resources;
 pub mod storage;
 pub mod text;
 pub mod validate;
-
-pub use compat::paths::*;

@@ -48,7 +48,7 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let for_tests = ["tests", "testing", "sim", "models", "names"].contains(&name.as_str())
             || name.ends_with("tests.rs")
-            || ["reference.rs", "compat.rs"].contains(&name.as_str());
+            || name == "reference.rs";
         if for_tests {
             continue;
         }

@@ -49,12 +49,11 @@
 //! Buckets, keys, grants and handles are reconciled by `controllers/buckets`, whose decisions are in `buckets`.
 //!
 //! `LAYERS` in `tests/checks/architecture/layers.rs` lists which module may use which. `testing` holds the simulation, the models
-//! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
+//! and the fixtures.
 
 pub mod act;
 mod backend;
 mod buckets;
-mod compat;
 pub mod controller_runtime;
 pub mod controllers;
 mod decision;
@@ -65,12 +64,10 @@ pub mod operations;
 pub mod site;
 pub mod site_objects;
 pub mod site_plan;
-#[doc(hidden)]
 pub mod site_requests;
 pub mod status;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
 
 pub use backend::{awaits_new_templates, empty_claim};
-pub use compat::*;
 pub use controller_runtime::spans::SPANS;

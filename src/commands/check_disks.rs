@@ -121,8 +121,7 @@ fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<
 fn read(args: &Args) -> io::Result<Disks> {
     let metadata = &args.metadata_dir;
     let (memory, layout) = (metadata.join(MEMORY), metadata.join(LAYOUT));
-    let mut disks = Disks::default();
-    disks.identity = identity(metadata)?;
+    let mut disks = Disks { identity: identity(metadata)?, ..Disks::default() };
     if let Some(text) = if_present(&memory, fs::read(&memory))? {
         disks.memory = serde_json::from_slice(&text).map_err(|error| at(&memory, &error))?;
     }

@@ -53,7 +53,7 @@ impl Proof {
                 .is_some_and(|it| it.phase < DisruptionPhase::Fetching)
             || site.cluster.removal_under_way().is_some()
             || site.cluster.factor_change_under_way().is_some();
-        let may_end_early = site.catch_up == CatchUp::Evidence && !needs_timer;
+        let may_end_early = site.cluster.spec.catch_up == Some(CatchUp::Evidence) && !needs_timer;
         let checks = blocks / CHECKS_PER_SECOND;
         let by_timers = checks.max(timer + comparison);
         Self {
@@ -128,7 +128,7 @@ pub fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
             site.cluster.renewed_member()?;
             let timings = Timings::default();
             let by_timers = about(timings.leaves + timings.anti_entropy + quiet_period(site));
-            let has_evidence = site.catch_up == CatchUp::Evidence
+            let has_evidence = site.cluster.spec.catch_up == Some(CatchUp::Evidence)
                 && !is_federated(site)
                 && site.cluster.spec.consistency_mode() == ConsistencyMode::Consistent;
             Some(if has_evidence {

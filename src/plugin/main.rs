@@ -91,7 +91,7 @@ impl From<site_requests::Error> for Failure {
             site_requests::ErrorKind::Usage => Self::with(code::USAGE, error.what),
             site_requests::ErrorKind::Refused => Self::with(code::ACT, error.what),
             site_requests::ErrorKind::Nothing => Self::with(code::NOTHING, error.what),
-            _ => Self::error(error.what),
+            site_requests::ErrorKind::Failed => Self::error(error.what),
         }
     }
 }

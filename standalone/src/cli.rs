@@ -47,6 +47,9 @@ pub struct Verify {
     /// Run although the layout has an operator's tags, if no operator manages this cluster any more
     #[arg(long)]
     pub ignore_operator_tags: bool,
+    /// What shortens the proof.
+    #[command(flatten)]
+    pub waits: Waits,
     /// Output format of the result. Progress goes to standard error [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,
@@ -54,7 +57,6 @@ pub struct Verify {
 
 /// The flags of `verify` and `replace` that shorten a proof.
 #[derive(Debug, Clone, Copy, Default, Args)]
-#[non_exhaustive]
 pub struct Waits {
     /// End the quiet period of the proof as soon as the resync queues of all nodes are empty
     #[arg(long, display_order = 100)]
@@ -123,6 +125,9 @@ pub struct Replace {
     /// Run although the layout has an operator's tags, if no operator manages this cluster any more
     #[arg(long)]
     pub ignore_operator_tags: bool,
+    /// What shortens the proof.
+    #[command(flatten)]
+    pub waits: Waits,
 }
 
 /// Check whether a node can be stopped without interrupting clients

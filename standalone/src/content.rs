@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::Failure;
+use crate::cli::Waits;
 use crate::evidence::Record;
 use crate::health::Health;
 use crate::observation::Observation;
@@ -150,7 +151,7 @@ async fn advance(
     token: &str,
     screen: &mut Screen,
 ) -> Result<(Condition, proof::Condition), Failure> {
-    let Reconciled { look, condition: redundancy, .. } = session.reconcile().await?;
+    let Reconciled { look, condition: redundancy, .. } = session.reconcile(Waits::default()).await?;
     let (site, now) = (site(&session.record, &look, &session.access, None), Time::new(Timestamp::now()));
     let facts = Facts::read(&site, &look.garage, now, &session.settings);
     let facts = facts.and_then(|facts| match redundancy.reason {

@@ -19,8 +19,6 @@ use crate::replace::Replacing;
 use crate::run::Run;
 use holdfast_terminal::code;
 
-pub use crate::compat::Said;
-
 /// The version of the file format. Other versions are rejected.
 const FORMAT: u32 = 1;
 

@@ -15,7 +15,6 @@ pub mod access;
 pub mod backlog;
 mod causes;
 pub mod cli;
-mod compat;
 mod content;
 mod discovery;
 pub mod evidence;
@@ -42,10 +41,10 @@ use holdfast_reconciler::garage;
 use holdfast_reconciler::operations::proof::Timings;
 use tokio::signal::unix::{SignalKind, signal};
 
+use holdfast_terminal::code;
 use holdfast_terminal::screen::Screen;
 use holdfast_terminal::style::Style;
 
-pub use crate::compat::{code, look, nodes, screen, style};
 pub use crate::content::Content;
 
 /// The error of a command.
@@ -78,17 +77,12 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// `verify`. Released programs pass the operator's default timings.
+/// `verify`.
 pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
-    verify_with(args, cli::Waits::default(), timings)
-}
-
-/// As [`verify()`], with the flags that shorten the proof.
-pub fn verify_with(args: &cli::Verify, waits: cli::Waits, timings: &Timings) -> ExitCode {
     finish(async {
         let mut screen = Screen::new();
         let ended = tokio::select! {
-            ended = Box::pin(verify::run_with(args, waits, timings, variable, &mut screen)) => ended,
+            ended = Box::pin(verify::run(args, timings, variable, &mut screen)) => ended,
             _ = tokio::signal::ctrl_c() => {
                 let what = "interrupted: a running repair continues in Garage; run the same command to resume the proof";
                 Err((Failure::with(code::INTERRUPTED, what), None))
@@ -112,11 +106,6 @@ pub fn verify_with(args: &cli::Verify, waits: cli::Waits, timings: &Timings) -> 
 
 /// `replace`.
 pub fn replace(args: &cli::Replace, timings: &Timings) -> ExitCode {
-    replace_with(args, cli::Waits::default(), timings)
-}
-
-/// As [`replace()`], with the flags that shorten the proof.
-pub fn replace_with(args: &cli::Replace, waits: cli::Waits, timings: &Timings) -> ExitCode {
     finish(async {
         // A stopped service restores the worker settings too. SIGHUP keeps its disposition, so that `nohup` works.
         let listen = |kind| {
@@ -131,7 +120,7 @@ pub fn replace_with(args: &cli::Replace, waits: cli::Waits, timings: &Timings) -
             }
         };
         let mut screen = Screen::new();
-        let ended = Box::pin(replace::run_with(args, waits, timings, variable, &mut screen, stop)).await;
+        let ended = Box::pin(replace::run(args, timings, variable, &mut screen, stop)).await;
         screen.clear();
         print(&ended?)
     })

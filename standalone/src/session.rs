@@ -21,8 +21,6 @@ use crate::observation::{Observation, observe_once};
 use crate::{Failure, discovery, fetched, run};
 use holdfast_terminal::code;
 
-pub use crate::compat::Passed;
-
 /// A proof in progress.
 #[derive(Debug)]
 pub struct Session {
@@ -96,11 +94,7 @@ impl Session {
     ///
     /// # Errors
     /// If the state file cannot be written. No repair is launched then.
-    pub async fn reconcile(&mut self) -> Result<Reconciled, Failure> {
-        self.reconcile_with(Waits::default()).await
-    }
-
-    pub(crate) async fn reconcile_with(&mut self, waits: Waits) -> Result<Reconciled, Failure> {
+    pub async fn reconcile(&mut self, waits: Waits) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
             proof::needs_block_errors(self.record.redundancy.as_ref(), Time::new(now), &self.settings);

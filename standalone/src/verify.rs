@@ -90,16 +90,6 @@ pub async fn run(
     variable: impl Fn(&str) -> Option<String>,
     screen: &mut Screen,
 ) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
-    run_with(args, Waits::default(), timings, variable, screen).await
-}
-
-pub(crate) async fn run_with(
-    args: &Verify,
-    waits: Waits,
-    timings: &Timings,
-    variable: impl Fn(&str) -> Option<String>,
-    screen: &mut Screen,
-) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
     let begun = Instant::now();
     let left = || args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
     let without_outcome = |failure| (failure, None);
@@ -127,7 +117,7 @@ pub(crate) async fn run_with(
         timeout: args.timeout,
         keep_waiting: args.keep_waiting,
         failure_grace: FAILURE_GRACE,
-        waits,
+        waits: args.waits,
     };
     if args.content {
         let is_later = Box::pin(content::scrub(&mut session, args.again, options, screen)).await;
@@ -207,7 +197,7 @@ pub(crate) async fn prove(
         (Instant::now(), Progress::with_rpc_timeout(session.access.rpc_timeout));
     loop {
         let (previous, observed_at) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
-        let reconciled = Box::pin(session.reconcile_with(options.waits)).await.map_err(without_outcome)?;
+        let reconciled = Box::pin(session.reconcile(options.waits)).await.map_err(without_outcome)?;
         after_each(session, &reconciled.look, screen).await.map_err(without_outcome)?;
         let verdict = verdict_of(&reconciled.condition, &session.record, options.keep_waiting);
         if reconciled.condition.reason != Reason::NotObserved {

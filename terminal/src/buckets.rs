@@ -15,7 +15,6 @@ const ROWS: usize = 10;
 
 /// One bucket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Bucket {
     /// `namespace/name` of a GarageBucket, or the bucket's name in Garage.
     pub name: String,
@@ -61,7 +60,6 @@ impl Bucket {
 
 /// The buckets of a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Buckets {
     /// Those nearest to their quota first, then the largest, then those that were never read.
     pub items: Vec<Bucket>,

@@ -13,7 +13,6 @@ mod install;
 mod leftovers;
 mod logs;
 mod off_site_copy;
-mod public_paths;
 mod report;
 mod startup;
 mod tiers;

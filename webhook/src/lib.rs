@@ -42,7 +42,6 @@ mod admission;
 mod body;
 mod buckets;
 mod cert;
-mod compat;
 mod config;
 mod connection;
 mod conversion;

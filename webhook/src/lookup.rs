@@ -263,7 +263,6 @@ pub fn member(node: &GarageNode, namespace: &str, cluster: &str) -> Option<Membe
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
     use holdfast_crds::names::annotation::node::RECOVERY_PIN;
-    use kube::core::DeserializeGuard;
     use serde_json::json;
 
     use super::*;
@@ -298,12 +297,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_store_that_was_never_filled_is_unknown_and_an_empty_one_is_known() {
-        let (store, mut writer) = kube::runtime::reflector::store::<DeserializeGuard<GarageNode>>();
-        let service = unreachable_client();
-        let lookups = KubeLookups::new(service, vec![store], Duration::from_millis(100));
-        assert!(matches!(lookups.members("objects", "site-a"), Fact::Unknown(_)));
-        writer.apply_watcher_event(&kube::runtime::watcher::Event::Init);
-        writer.apply_watcher_event(&kube::runtime::watcher::Event::InitDone);
+        let over = |nodes: CachedNodes| {
+            KubeLookups::indexed(unreachable_client(), move |_, _| nodes.clone(), Duration::from_millis(100))
+        };
+        assert!(matches!(over(CachedNodes::NotLoaded).members("objects", "site-a"), Fact::Unknown(_)));
+        let lookups = over(CachedNodes::Listed(Vec::new()));
         assert_eq!(lookups.members("objects", "site-a"), Fact::Known(Vec::new()));
         // Nothing listens on that address.
         assert!(matches!(lookups.parent("objects", "site-a").await, Fact::Unknown(_)));
@@ -312,10 +310,8 @@ mod tests {
     /// Clusters there must not appear to have no members, and a refusal must not blame the API server.
     #[tokio::test]
     async fn facts_of_an_unwatched_namespace_are_unknown_with_a_reason() {
-        let (store, mut writer) = kube::runtime::reflector::store::<DeserializeGuard<GarageNode>>();
-        writer.apply_watcher_event(&kube::runtime::watcher::Event::Init);
-        writer.apply_watcher_event(&kube::runtime::watcher::Event::InitDone);
-        let lookups = KubeLookups::new(unreachable_client(), vec![store], Duration::from_millis(100))
+        let empty = |_: &str, _: &str| CachedNodes::Listed(Vec::new());
+        let lookups = KubeLookups::indexed(unreachable_client(), empty, Duration::from_millis(100))
             .only_in(vec!["objects".to_owned()]);
         assert_eq!(lookups.members("objects", "site-a"), Fact::Known(Vec::new()));
         let Fact::Unknown(members) = lookups.members("elsewhere", "site-a") else { panic!("known") };

@@ -4,7 +4,6 @@ use super::{Catalog, Object, Problem, Rule};
 
 /// The problems of a change, by what admission does about them.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Admission {
     /// Each of these refuses the change.
     pub refused: Vec<Problem>,

@@ -27,7 +27,6 @@ pub(crate) enum Place {
 
 /// A request that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Ignored {
     pub(crate) place: Place,
     /// The request, the reason and the next step.

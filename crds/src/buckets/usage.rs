@@ -17,7 +17,6 @@ const REACHED: u64 = 99;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Usage {
     /// The total size of the objects. Unfinished uploads do not count.
     pub size_bytes: u64,

@@ -2,55 +2,35 @@
 
 use std::fmt;
 
-use super::{KubernetesNodeName, PoolName};
+use super::{GarageNodeName, KubernetesNodeName, PoolName};
 use crate::names::tag;
 
-/// A member, by its kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberRef<'a> {
-    /// A member of a node-local pool, written `pool/kubernetes-node`.
-    Pool {
-        /// The pool.
-        pool: &'a PoolName,
-        /// The Node that has its disks.
-        node: &'a KubernetesNodeName,
-    },
+/// The name of a storage member. Members on claims sort before those of pools.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum MemberName {
     /// A member on PersistentVolumeClaims, which can move between Nodes.
     Claims {
         /// The name of its GarageNode and of its StatefulSet.
-        garage_node: &'a str,
+        garage_node: GarageNodeName,
+    },
+    /// A member of a node-local pool, written `pool/kubernetes-node`.
+    Pool {
+        /// The pool.
+        pool: PoolName,
+        /// The Node that has its disks.
+        node: KubernetesNodeName,
     },
 }
 
-/// The owned form of a [`MemberRef`], for use as a key and in messages.
-///
-/// The fields are public for compatibility, and have their literal meaning only for a member of a pool. Use [`Self::typed`].
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct MemberName {
-    /// The pool. Empty for a member on claims.
-    pub pool: PoolName,
-    /// The Kubernetes Node. For a member on claims, the name of its GarageNode.
-    pub node: KubernetesNodeName,
-}
-
 impl MemberName {
-    /// The kind of the member, with the parts of its name.
-    pub fn typed(&self) -> MemberRef<'_> {
-        if self.pool.0.is_empty() {
-            MemberRef::Claims { garage_node: self.node.as_str() }
-        } else {
-            MemberRef::Pool { pool: &self.pool, node: &self.node }
-        }
-    }
-
     /// The member of a pool on this Node; `None` if a name is not valid.
     pub fn in_pool(pool: &str, node: &str) -> Option<Self> {
-        Some(Self { pool: pool.parse().ok()?, node: node.parse().ok()? })
+        Some(Self::Pool { pool: pool.parse().ok()?, node: node.parse().ok()? })
     }
 
     /// The member on claims that this GarageNode describes; `None` if that is not a valid name.
     pub fn on_claims(garage_node: &str) -> Option<Self> {
-        Some(Self { pool: PoolName(String::new()), node: garage_node.parse().ok()? })
+        Some(Self::Claims { garage_node: garage_node.parse().ok()? })
     }
 
     /// The member that the tags of a layout role name. Only pools write such tags.
@@ -66,44 +46,55 @@ impl MemberName {
 
     /// The fields `garageNode`, `pool` and `kubernetesNode` with which a status record names this member.
     pub fn to_record(&self) -> (Option<String>, String, String) {
-        match self.typed() {
-            MemberRef::Pool { pool, node } => (None, pool.to_string(), node.to_string()),
-            MemberRef::Claims { garage_node } => (Some(garage_node.to_owned()), String::new(), String::new()),
+        match self {
+            Self::Claims { garage_node } => (Some(garage_node.to_string()), String::new(), String::new()),
+            Self::Pool { pool, node } => (None, pool.to_string(), node.to_string()),
         }
     }
 
     /// The two strings with which the inputs of admission name a member, as in [`crate::validate::Member`].
     pub(crate) fn key(&self) -> (&str, &str) {
-        (self.pool.as_str(), self.node.as_str())
+        match self {
+            Self::Claims { garage_node } => ("", garage_node.as_str()),
+            Self::Pool { pool, node } => (pool.as_str(), node.as_str()),
+        }
     }
 
     /// Whether both members are in the same pool, or both are on claims.
     pub fn is_in_group_of(&self, other: &Self) -> bool {
-        self.pool == other.pool
+        self.pool() == other.pool()
     }
 
     /// The name of the GarageNode and of the StatefulSet of a member on claims; `None` for a member of a pool.
     pub fn garage_node(&self) -> Option<&str> {
-        match self.typed() {
-            MemberRef::Pool { .. } => None,
-            MemberRef::Claims { garage_node } => Some(garage_node),
+        match self {
+            Self::Claims { garage_node } => Some(garage_node.as_str()),
+            Self::Pool { .. } => None,
+        }
+    }
+
+    /// The pool; `None` for a member on claims.
+    pub const fn pool(&self) -> Option<&PoolName> {
+        match self {
+            Self::Claims { .. } => None,
+            Self::Pool { pool, .. } => Some(pool),
         }
     }
 
     /// The Kubernetes Node of a member that cannot move to another one.
     pub fn fixed_node(&self) -> Option<&str> {
-        match self.typed() {
-            MemberRef::Pool { node, .. } => Some(node.as_str()),
-            MemberRef::Claims { .. } => None,
+        match self {
+            Self::Claims { .. } => None,
+            Self::Pool { node, .. } => Some(node.as_str()),
         }
     }
 }
 
 impl fmt::Display for MemberName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.typed() {
-            MemberRef::Pool { pool, node } => write!(f, "{pool}/{node}"),
-            MemberRef::Claims { garage_node } => f.write_str(garage_node),
+        match self {
+            Self::Claims { garage_node } => garage_node.fmt(f),
+            Self::Pool { pool, node } => write!(f, "{pool}/{node}"),
         }
     }
 }
@@ -116,19 +107,22 @@ mod tests {
 
     #[test]
     fn a_name_keeps_its_kind_through_a_status_record() {
-        let (pool, node) = ("fast".parse().unwrap(), "attic".parse().unwrap());
-        for (name, kind, text) in [
-            (
-                MemberName::in_pool("fast", "attic"),
-                MemberRef::Pool { pool: &pool, node: &node },
-                "fast/attic",
-            ),
-            (MemberName::on_claims("attic"), MemberRef::Claims { garage_node: "attic" }, "attic"),
+        let in_pool = (None, "fast".to_owned(), "attic".to_owned());
+        let on_claims = (Some("attic".to_owned()), String::new(), String::new());
+        for (name, record, text) in [
+            (MemberName::in_pool("fast", "attic").unwrap(), in_pool, "fast/attic"),
+            (MemberName::on_claims("attic").unwrap(), on_claims, "attic"),
         ] {
-            let (garage_node, pool, node) = name.unwrap().to_record();
-            let read = MemberName::of_record(garage_node.as_deref(), &pool, &node).unwrap();
-            assert_eq!((read.typed(), read.to_string().as_str()), (kind, text));
+            assert_eq!((&name.to_record(), name.to_string().as_str()), (&record, text));
+            assert_eq!(MemberName::of_record(record.0.as_deref(), &record.1, &record.2), Some(name));
         }
+    }
+
+    /// Rollouts and rebuilds take the members in this order.
+    #[test]
+    fn members_on_claims_sort_first_and_the_others_by_pool_and_node() {
+        let pools = [("a", "y"), ("a", "z"), ("b", "x")].map(|(pool, node)| MemberName::in_pool(pool, node));
+        assert!(MemberName::on_claims("z") < pools[0] && pools.is_sorted());
     }
 
     #[test]

@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 
 mod member;
 
-pub use self::member::{MemberName, MemberRef};
-pub use crate::compat::Pair;
+pub use self::member::MemberName;
 pub use crate::operations::requests::{HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
 
 /// Why a value could not be read. Its text names the rule and the offending value, and says how to write it.
@@ -204,6 +203,12 @@ name_type!(
     /// A Kubernetes Node's name.
     KubernetesNodeName,
     "a Kubernetes Node name is a DNS subdomain (at most 253 of a-z, 0-9, '-' and '.', each part beginning and ending with a letter or digit)",
+    is_dns_subdomain
+);
+name_type!(
+    /// A GarageNode's name.
+    GarageNodeName,
+    "a GarageNode name is a DNS subdomain (at most 253 of a-z, 0-9, '-' and '.', each part beginning and ending with a letter or digit)",
     is_dns_subdomain
 );
 

@@ -19,9 +19,6 @@ pub use config::{
     static_credentials_revision,
 };
 
-#[allow(deprecated)]
-pub use crate::compat::{finalizer, lease};
-
 /// The API group.
 pub const GROUP: &str = "garage.rajsingh.info";
 /// The prefix of every label and annotation of the group, slash included.
@@ -192,8 +189,6 @@ pub mod annotation {
 
     /// On a DaemonSet, its Pods and the configuration they mount.
     pub mod workload {
-        #[allow(deprecated)]
-        pub use crate::compat::{MEMBERSHIP_FENCE, ROLLOUT_ADOPTION_FENCE};
 
         keys! {
             /// The key of the activation label that the DaemonSet selects.

@@ -8,7 +8,6 @@ use crate::storage::claims::group_size;
 
 /// Something that a message may advise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Remedy {
     /// To hold a member that runs.
     Hold,

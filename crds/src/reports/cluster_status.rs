@@ -107,6 +107,14 @@ pub struct GarageClusterStatus {
     /// Whether every storage node has caught up on the writes that it missed while it was down.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "disruption::read")]
     pub disruption: Option<Disruption>,
+    /// The evidence for `spec.catchUp`. Its format is internal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::object")]
+    pub catch_up: Option<Value>,
+    /// The generation and a digest of the last spec that can start a rollout.
+    pub last_edit: Option<String>,
+    /// The open operations, separated by commas. For display only.
+    pub operation: Option<String>,
     /// The progress of a rollout to the pool members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
     pub member_rollout: Option<MemberRollout>,

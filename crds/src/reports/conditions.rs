@@ -1,8 +1,5 @@
 //! Every condition type and reason that the operator sets.
 
-#[allow(deprecated)]
-pub use crate::compat::PeerReason;
-
 /// Longest message of a condition, in bytes.
 pub const MESSAGE_MAX: usize = 4096;
 
@@ -217,7 +214,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::RequestIgnored`].
-    #[non_exhaustive]
     IgnoredReason {
         /// True: the message names each request.
         NoEffect,
@@ -226,7 +222,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::UnownedKeys`].
-    #[non_exhaustive]
     UnownedKeysReason {
         /// True: each was deleted with `deletionPolicy: Retain`.
         Retained,
@@ -317,7 +312,6 @@ reasons! {
 
 reasons! {
     /// The reason of [`ConditionType::Ready`] on a new bucket, key or grant.
-    #[non_exhaustive]
     PendingReason {
         /// Unknown: The operator has not reconciled the object yet.
         Pending,
@@ -690,6 +684,8 @@ reasons! {
     QuorumReason {
         /// True (bad).
         PartitionsBelowQuorum,
+        /// True (bad): half of all nodes with a role are down, or more.
+        NoMajority,
         /// False (good).
         AllPartitionsQuorate,
         /// Unknown: the Admin API did not answer.
@@ -698,28 +694,12 @@ reasons! {
 }
 
 reasons! {
-    /// The further reason of [`ConditionType::QuorumAtRisk`].
-    #[non_exhaustive]
-    MajorityReason {
-        /// True (bad): half of all nodes with a role are down, or more.
-        NoMajority,
-    }
-}
-
-reasons! {
-    /// The further reason of [`ConditionType::DisruptionAllowed`] with `spec.catchUp: Evidence`.
-    #[non_exhaustive]
-    EvidenceReason {
-        /// True: the tables are synced, and every object is readable without any one node.
-        QuorumIntact,
-    }
-}
-
-reasons! {
     /// Reasons of [`ConditionType::DisruptionAllowed`].
     DisruptionReason {
         /// True: every storage node is up and has what the others have.
         AllCaughtUp,
+        /// True, with `spec.catchUp: Evidence`: the tables are synced, and every object is readable without any one node.
+        QuorumIntact,
         /// False: without any one node the site does not serve all reads and writes.
         NoSpareNode,
         /// False: a hold, a replacement, an external operation, a layout change, or a node without free space.
@@ -795,7 +775,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::FederationReady`].
-    #[non_exhaustive]
     FederationReason {
         /// False: two sites have different layouts with one version.
         SplitLayout,
@@ -842,7 +821,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::GatewaysReady`]. Of several problems, the first in this order is the reason.
-    #[non_exhaustive]
     GatewayReason {
         /// False: a gateway may accept revoked keys.
         Behind,
@@ -871,7 +849,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::FederationVerified`].
-    #[non_exhaustive]
     FederationVerifiedReason {
         /// True.
         AllSitesVerified,
@@ -886,7 +863,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::RpcSecretChanged`].
-    #[non_exhaustive]
     RpcSecretReason {
         /// True: every member runs with the new secret.
         Completed,
@@ -905,7 +881,6 @@ reasons! {
 
 reasons! {
     /// Reasons of [`ConditionType::DiskReplaced`].
-    #[non_exhaustive]
     ReplaceDiskReason {
         /// True: the disks are replaced, and redundancy was verified after that.
         Completed,
@@ -938,7 +913,6 @@ reasons! {
 
 reasons! {
     /// Reasons of the condition `Cycling` of a GarageNode.
-    #[non_exhaustive]
     CycleReason {
         /// True: its successor gets its claims and starts.
         SiblingProvisioning,

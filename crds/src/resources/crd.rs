@@ -17,7 +17,6 @@ use crate::names::GROUP;
 use crate::reports::cluster_status::UNSEEN;
 use crate::reports::conditions::{ConditionType, PendingReason};
 use crate::resources::schema::without_descriptions;
-use crate::resources::spec::CatchUp;
 use crate::resources::{node, v1beta1, v1beta2};
 use crate::text::manifest;
 
@@ -171,9 +170,7 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
 }
 
 fn cluster_schema(derived: &CustomResourceDefinition) -> Result<Value, CrdError> {
-    let mut schema = schema(derived, CLUSTER, cluster_status_extras())?;
-    schema["properties"]["spec"]["properties"][CatchUp::FIELD] = CatchUp::schema();
-    Ok(schema)
+    schema(derived, CLUSTER, cluster_status_extras())
 }
 
 /// The schema of v1beta1, without the descriptions of its fields. A client-side apply copies the whole definition into an
@@ -331,16 +328,9 @@ fn never(mut schema: Value) -> Value {
     schema
 }
 
-/// Status fields of a GarageCluster that its released type does not have.
+/// Status fields of a GarageCluster that this operator neither writes nor reads.
 fn cluster_status_extras() -> Value {
     json!({
-        (CatchUp::FIELD): {
-            "type": "object",
-            "x-kubernetes-preserve-unknown-fields": true,
-            "description": "The evidence for `spec.catchUp`. Its format is internal.",
-        },
-        "lastEdit": { "type": "string", "description": "The generation and a digest of the last spec that can start a rollout." },
-        "operation": { "type": "string", "description": "The open operations, separated by commas. For display only." },
         "nodes": never(json!({ "type": "array", "items": any() })),
         "activeRepairs": never(json!({ "type": "array", "items": any() })),
         "workers": never(any()),

@@ -9,8 +9,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-#[allow(deprecated)]
-pub use crate::compat::says_suspended;
 use crate::ids::{MemberName, NodeId};
 use crate::names::annotation;
 use crate::operations::requests::RemovalRequestKind;

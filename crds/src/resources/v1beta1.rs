@@ -9,6 +9,7 @@ use serde_json::Value;
 pub use crate::reports::status::GarageClusterStatus;
 use crate::resources::schema;
 pub use crate::resources::spec::*;
+use crate::text::lenient;
 
 /// The desired state of a GarageCluster with a single tier.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -132,6 +133,9 @@ pub struct GarageClusterSpec {
     /// Garage's worker variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<WorkersSpec>,
+    /// What ends the waits after an outage and in a proof. A value that this release does not know shortens no wait.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "lenient::unknown_as_none")]
+    pub catch_up: Option<CatchUp>,
 }
 
 /// `spec.storage`: volumes of the flat tier.

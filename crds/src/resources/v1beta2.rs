@@ -20,6 +20,7 @@ pub use crate::reports::status::GarageClusterStatus;
 use crate::reports::status::{NodeLocalService, ServicePhase};
 use crate::resources::schema;
 pub use crate::resources::spec::*;
+use crate::text::lenient;
 use crate::text::units::Quantity;
 
 /// The desired state of a GarageCluster.
@@ -110,6 +111,9 @@ pub struct GarageClusterSpec {
     pub update_strategy: Option<UpdateStrategy>,
     /// Garage's worker variables.
     pub workers: Option<WorkersSpec>,
+    /// What ends the waits after an outage and in a proof. A value that this release does not know shortens no wait.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "lenient::unknown_as_none")]
+    pub catch_up: Option<CatchUp>,
 }
 
 /// `spec.storage`.

@@ -18,3 +18,12 @@ where
         Some(s) => s.parse().map(Some).map_err(de::Error::custom),
     }
 }
+
+/// A value that this release does not know is `None`.
+pub(crate) fn unknown_as_none<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: de::DeserializeOwned,
+{
+    Ok(serde_json::from_value(serde_json::Value::deserialize(deserializer)?).ok())
+}

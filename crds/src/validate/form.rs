@@ -3,7 +3,7 @@
 use super::edit::Edit;
 use super::view::ClusterView;
 use super::{Fact, Lookup};
-use crate::ids::{MemberName, MemberRef, NodeId, Quoted};
+use crate::ids::{MemberName, NodeId, Quoted};
 use crate::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_DISK_REQUEST, REPLACE_IDENTITY};
 use crate::operations::requests::{HoldRequest, InvalidRequest};
 use crate::storage::claims::slot_name;
@@ -115,9 +115,9 @@ impl<'a> Form<'a> {
             let end = word.match_indices('/').nth(slashes).map_or(word.len(), |(at, _)| at);
             let (name, rest) = word.split_at(end);
             let HoldRequest(member) = name.parse().ok()?;
-            let fits = match member.typed() {
-                MemberRef::Pool { pool, .. } => self.cluster.pools.iter().any(|it| it == pool.as_str()),
-                MemberRef::Claims { .. } => self.has_claims() && name.parse::<NodeId>().is_err(),
+            let fits = match &member {
+                MemberName::Pool { pool, .. } => self.cluster.pools.iter().any(|it| it == pool.as_str()),
+                MemberName::Claims { .. } => self.has_claims() && name.parse::<NodeId>().is_err(),
             };
             fits.then_some((member, rest))
         })

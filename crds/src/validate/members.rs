@@ -5,7 +5,7 @@ use super::edit::Edit;
 use super::form::Form;
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule, claim_members};
-use crate::ids::{MemberName, MemberRef, Quoted};
+use crate::ids::{MemberName, Quoted};
 use crate::names::annotation::cluster::REPLACE_DISK_REQUEST;
 use crate::operations::requests::ReplaceRequest;
 
@@ -59,9 +59,11 @@ pub(super) fn known_member<'l>(
     member: &MemberName,
     lookup: &'l Lookup,
 ) -> Result<&'l Member, Refused> {
-    let (pool, node) = match member.typed() {
-        MemberRef::Pool { pool, node } => (pool.as_str(), node.as_str()),
-        MemberRef::Claims { garage_node } => return claim_members::known(edit, garage_node, lookup),
+    let (pool, node) = match member {
+        MemberName::Pool { pool, node } => (pool.as_str(), node.as_str()),
+        MemberName::Claims { garage_node } => {
+            return claim_members::known(edit, garage_node.as_str(), lookup);
+        }
     };
     let shown = Quoted(edit.new.unwrap_or_default());
     if !new.pools.iter().any(|p| p == pool) {

@@ -52,8 +52,6 @@ pub(crate) use resources::unit_slips;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
-#[allow(deprecated)]
-pub use crate::compat::standing;
 use crate::ids::MemberName;
 use crate::names::annotation::node::RECOVERY_PIN;
 pub use crate::resources::convert::Version;

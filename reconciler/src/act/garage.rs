@@ -47,18 +47,13 @@ pub trait GarageCalls: Sync {
         at: Option<NodeId>,
         changes: &[StagedChange],
     ) -> impl Future<Output = Result<Layout, CallFailure>> + Send;
-    /// The same with the layout's parameters. By default it is not executed.
+    /// The same with the layout's parameters.
     fn stage_layout(
         &self,
-        _: NodeId,
-        _: &[StagedChange],
-        _: LayoutParameters,
-    ) -> impl Future<Output = Result<Layout, CallFailure>> + Send {
-        std::future::ready(Err(CallFailure::NotExecuted(Refusal::Garage(
-            "layout parameters are not supported".to_owned(),
-        ))))
-    }
-
+        at: NodeId,
+        changes: &[StagedChange],
+        parameters: LayoutParameters,
+    ) -> impl Future<Output = Result<Layout, CallFailure>> + Send;
     /// `PreviewClusterLayoutChanges`: the layout that an apply of everything staged would make; `None`: Garage would
     /// refuse it.
     fn preview_layout(
@@ -89,12 +84,12 @@ pub trait GarageCalls: Sync {
         node: NodeId,
         kind: RepairKind,
     ) -> impl Future<Output = Result<(), CallFailure>> + Send;
-    /// The same call for the scrub worker. By default it is not executed.
-    fn scrub(&self, _: NodeId, _: ScrubCommand) -> impl Future<Output = Result<(), CallFailure>> + Send {
-        std::future::ready(Err(CallFailure::NotExecuted(Refusal::Garage(
-            "scrubs are not supported".to_owned(),
-        ))))
-    }
+    /// The same call for the scrub worker.
+    fn scrub(
+        &self,
+        node: NodeId,
+        command: ScrubCommand,
+    ) -> impl Future<Output = Result<(), CallFailure>> + Send;
     /// `SetWorkerVariable?node=<node>`; `Ok` only if the node is in the `success` map.
     fn set_worker_variable(
         &self,
@@ -297,6 +292,14 @@ mod tests {
             layout.staged.extend(self.late.clone());
             Ok(layout.clone())
         }
+        async fn stage_layout(
+            &self,
+            _: NodeId,
+            _: &[StagedChange],
+            _: LayoutParameters,
+        ) -> Result<Layout, CallFailure> {
+            panic!("this node already has a layout")
+        }
         async fn preview_layout(&self, _: Option<NodeId>) -> Result<Option<Layout>, CallFailure> {
             let mut layout = self.layout.lock().unwrap().clone();
             for change in std::mem::take(&mut layout.staged) {
@@ -332,6 +335,9 @@ mod tests {
             Ok(vec![true; peers.len()])
         }
         async fn launch_repair(&self, _: NodeId, _: RepairKind) -> Result<(), CallFailure> {
+            Ok(())
+        }
+        async fn scrub(&self, _: NodeId, _: ScrubCommand) -> Result<(), CallFailure> {
             Ok(())
         }
         async fn set_worker_variable(&self, _: NodeId, _: &str, _: &str) -> Result<(), CallFailure> {

@@ -11,16 +11,12 @@ use kube::Client;
 use super::{LiveObjects, LiveState, Pins, SiteState, Write};
 use crate::act::Action;
 use crate::observe::{Core, KubernetesView, Role};
-use crate::site::members::member::Profile;
 use crate::site::members::record::Record;
 
 /// One member. No method has a default, so that a guard cannot exist for only one backend by omission.
 pub(crate) trait MemberBackend: Send + Sync {
     /// How the messages of a hold speak of it.
     fn words(&self) -> &'static Words;
-
-    /// What the site's planners need to know about its kind.
-    fn profile(&self) -> &'static Profile;
 
     /// Whether it is stopped, as far as the caches show.
     fn is_stopped(&self, view: &KubernetesView) -> bool;

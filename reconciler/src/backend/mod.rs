@@ -28,7 +28,7 @@ mod scope;
 mod switch;
 pub(crate) mod trial_pod;
 
-use holdfast_crds::ids::{MemberName, MemberRef};
+use holdfast_crds::ids::MemberName;
 
 pub use claims::rebuild::awaits_new_templates;
 pub(crate) use claims::rebuild::is_outdated_claim;
@@ -44,8 +44,10 @@ pub(crate) use switch::{Start, Switch};
 
 /// The member with this name, as its backend describes it.
 pub(crate) fn of(name: &MemberName) -> Box<dyn MemberBackend + '_> {
-    match name.typed() {
-        MemberRef::Pool { pool, node } => Box::new(node_local::PoolMember { name, pool, node }),
-        MemberRef::Claims { garage_node } => Box::new(claims::ClaimsMember { name, garage_node }),
+    match name {
+        MemberName::Pool { pool, node } => Box::new(node_local::PoolMember { name, pool, node }),
+        MemberName::Claims { garage_node } => {
+            Box::new(claims::ClaimsMember { name, garage_node: garage_node.as_str() })
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_crds::ids::{MemberName, MemberRef, PoolName};
+use holdfast_crds::ids::{MemberName, PoolName};
 use holdfast_crds::names::{self, label};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, PodTemplateSpec};
@@ -24,15 +24,15 @@ pub(super) enum Scope {
 
 impl Scope {
     pub(super) fn of(member: &MemberName) -> Self {
-        match member.typed() {
-            MemberRef::Pool { pool, .. } => Self::Pool(pool.clone()),
-            MemberRef::Claims { .. } => Self::Member(member.clone()),
+        match member {
+            MemberName::Pool { pool, .. } => Self::Pool(pool.clone()),
+            MemberName::Claims { .. } => Self::Member(member.clone()),
         }
     }
 
     pub(super) fn has(&self, member: &MemberName) -> bool {
         match self {
-            Self::Pool(pool) => member.pool == *pool,
+            Self::Pool(pool) => member.pool() == Some(pool),
             Self::Member(member_name) => member == member_name,
         }
     }

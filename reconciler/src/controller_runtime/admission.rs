@@ -14,7 +14,6 @@ const LONGEST: usize = 1200;
 
 /// The object that is deleted before the new one is created, and whose share of a quota the new one therefore gets.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub enum Freed<'a> {
     /// There is none.
     Nothing,

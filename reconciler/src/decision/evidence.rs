@@ -15,7 +15,7 @@ const CLIENTS_MOVE: i64 = 30;
 
 /// The stored record, for a site that asks for evidence.
 pub(super) fn stored(input: &Input<'_>) -> Option<Record> {
-    let record = Record::of(input.stored)?;
+    let record = Record::of(input.cluster())?;
     let status = input.cluster().status.as_ref();
     let allowed = status.and_then(|it| it.condition(ConditionType::DisruptionAllowed.as_str()));
     let is_withheld = allowed.is_some_and(|it| it.status != "True") && record.history.is_some();

@@ -42,7 +42,10 @@ pub(super) fn local(
     let (nodes, phase) = (grounds.nodes.as_ref().map(|it| it.reason), rollout.member().map(|it| it.phase));
     Local {
         is_caught_up: nodes == Some(Reason::AllCaughtUp),
-        is_recovering: matches!(nodes, Some(Reason::NodeAway | Reason::CatchingUp | Reason::NotObserved)),
+        is_recovering: matches!(
+            nodes,
+            Some(Reason::NodeAway | Reason::CatchingUp | Reason::QuorumIntact | Reason::NotObserved)
+        ),
         may_disrupt: restart.has_spare_member,
         would_restart: rollout.needs_turn,
         is_restarting: phase.is_some_and(|it| it != RenewalPhase::Returning),

@@ -84,7 +84,8 @@ pub(super) fn plan(
     };
     let target = read.target.as_deref();
     let mut previous = cluster.gateways().cloned().unwrap_or_default();
-    previous.rollout = previous.rollout.map(|record| LastEdit::of(input.stored).settle(record));
+    previous.rollout =
+        previous.rollout.map(|record| LastEdit::of(input.stored, input.cluster()).settle(record));
     let facts = GatewayFacts {
         cluster: cluster.id()?,
         input: of_site,

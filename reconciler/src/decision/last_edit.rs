@@ -19,11 +19,12 @@ pub(super) struct LastEdit {
 }
 
 impl LastEdit {
-    pub(super) fn of(cluster: &Value) -> Self {
-        let mut spec = cluster["spec"].as_object().cloned().unwrap_or_default();
+    /// `cluster` is the parsed form of `stored`. The digest also covers fields that this release does not know.
+    pub(super) fn of(stored: &Value, cluster: &GarageCluster) -> Self {
+        let mut spec = stored["spec"].as_object().cloned().unwrap_or_default();
         spec.retain(|name, _| name != CatchUp::FIELD);
         let digest = h16(&Value::Object(spec).to_string());
-        let current = cluster["metadata"]["generation"].as_i64().unwrap_or_default();
+        let current = cluster.metadata.generation.unwrap_or_default();
         let unchanged =
             recorded(cluster).filter(|(_, then)| *then == digest).map(|(generation, _)| generation);
         Self { generation: unchanged.unwrap_or(current).min(current), digest, current }
@@ -43,8 +44,8 @@ impl LastEdit {
 }
 
 /// The generation and the digest in the status.
-fn recorded(cluster: &Value) -> Option<(i64, &str)> {
-    let (generation, digest) = cluster["status"][FIELD].as_str()?.split_once('/')?;
+fn recorded(cluster: &GarageCluster) -> Option<(i64, &str)> {
+    let (generation, digest) = cluster.status.as_ref()?.last_edit.as_ref()?.split_once('/')?;
     Some((generation.parse().ok()?, digest))
 }
 
@@ -52,10 +53,10 @@ fn recorded(cluster: &Value) -> Option<(i64, &str)> {
 pub(crate) fn keep_dormant(stored: &Value, mut cluster: Arc<GarageCluster>) -> Arc<GarageCluster> {
     let current = cluster.metadata.generation;
     // Without a later generation, the digest need not be computed.
-    if recorded(stored).is_none_or(|(generation, _)| Some(generation) == current) {
+    if recorded(&cluster).is_none_or(|(generation, _)| Some(generation) == current) {
         return cluster;
     }
-    let edited = Some(LastEdit::of(stored).generation);
+    let edited = Some(LastEdit::of(stored, &cluster).generation);
     if let Some(status) = &mut Arc::make_mut(&mut cluster).status {
         let gateways = status.gateways.iter_mut().map(|it| &mut it.dormant_generation);
         let fields = (status.conditions.iter_mut())

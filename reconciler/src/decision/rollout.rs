@@ -116,7 +116,7 @@ fn step(
     let existing = has_existing_claims(input.view());
     let previous =
         stored(cluster).map(|record| leave_to_rebuild(after_upgrade(record, cluster, existing), cluster));
-    let previous = previous.map(|record| LastEdit::of(input.stored).settle(record));
+    let previous = previous.map(|record| LastEdit::of(input.stored, input.cluster()).settle(record));
     let mut step = rollout::step(&facts, previous.as_ref());
     // X9: its restart of all members must not bring another Garage version.
     if cluster.factor_change_under_way().is_some() {

@@ -15,7 +15,6 @@ use super::gateways::GatewayPlan;
 use super::last_edit::{self, LastEdit};
 use super::{Input, Plans};
 use crate::node_names::Places;
-use crate::operations::disruption::evidence;
 use crate::operations::maintenance::hold::HOW_TO_RELEASE;
 use crate::operations::{conflicts, federation};
 use crate::site::report::status::ClusterPart;
@@ -42,7 +41,7 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, places: &Places) -> Res
         );
     }
     if plans.rollout.is_some() {
-        parts.remember(last_edit::FIELD, Some(&LastEdit::of(input.stored).stored()))?;
+        parts.remember(last_edit::FIELD, Some(&LastEdit::of(input.stored, input.cluster()).stored()))?;
     }
     gateways(input, plans.gateways.as_ref(), &mut parts)?;
     ready_without_a_plan(input, plans, &mut parts);
@@ -132,10 +131,7 @@ fn conditions(input: &Input<'_>, plans: &Plans, parts: &mut Parts) {
     parts.set_or_remove(ConditionType::RpcSecretChanged, plans.rpc_secret.condition.clone());
     parts.set_or_remove(ConditionType::ReplicationFactorRaised, plans.factor.condition.clone());
     parts.set_or_remove(ConditionType::MemberRemoved, plans.removal.condition.clone());
-    parts.set_or_remove(
-        ConditionType::DisruptionAllowed,
-        plans.verdicts.machine.clone().map(evidence::published),
-    );
+    parts.set_or_remove(ConditionType::DisruptionAllowed, plans.verdicts.machine.clone());
     parts.set_or_remove(ConditionType::OldTokenAccepted, old_token);
     parts.set_or_remove(ConditionType::FederationReady, federation.map(|it| it.ready.clone()));
     parts.set_or_remove(ConditionType::FederationVerified, federation.map(|it| it.verified.clone()));

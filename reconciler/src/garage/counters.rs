@@ -18,7 +18,6 @@ pub type Pages = BTreeMap<NodeId, Counters>;
 
 /// What one Garage process reports. Counts begin at its start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Counters {
     /// A block check is queued, or its last attempt has failed.
     pub(crate) has_checks: bool,

@@ -49,8 +49,5 @@ pub use tls::CaError;
 pub use url::{AdminUrl, UrlError};
 pub use version::Version;
 
-#[allow(deprecated)]
-pub use crate::compat::items::FailedSyncs;
-
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,6 @@ use super::garage::{
     BlockErrors, Core, GarageView, HistoryStatus, NodeState, Partition, Silence, StagedChange, Tracker,
     Worker,
 };
-#[allow(deprecated)]
-pub use crate::compat::items::reporting;
 use crate::garage::{Version, same_role, silence_phrase};
 
 /// Why a layout is not settled. Its text is stable and names the node where there is one.

@@ -12,7 +12,6 @@ use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Po
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::ObjectMeta;
 
-pub use crate::compat::items::{admin_address, admin_token, endpoints, load, read_identities};
 use crate::site_objects::caches::Objects;
 pub use crate::site_objects::caches::{Stores, ready_condition};
 

@@ -14,7 +14,6 @@ pub(crate) mod majority;
 mod other_sites;
 pub(crate) mod peers;
 
-pub use crate::compat::items::judge;
 pub(crate) use failed_reads::FailedReads;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub(crate) use fetch::{answering, is_representative, observe_with_gateways};

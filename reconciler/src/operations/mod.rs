@@ -13,7 +13,6 @@ pub mod proof;
 pub(crate) mod proof_input;
 pub(crate) mod rebuild;
 pub(crate) mod removal;
-#[doc(hidden)]
 pub mod replace_disk;
 pub mod rollout;
 pub(crate) mod rpc_secret;

@@ -38,7 +38,6 @@ use holdfast_crds::reports::running::RunningConfig;
 use jiff::Timestamp;
 
 use crate::act::{Action, Outcome, Refusal};
-pub use crate::compat::site_paths::*;
 use crate::observe::{Observation, Requests};
 use crate::operations::rollout;
 pub use desired::model::Settings;

@@ -48,7 +48,6 @@ impl<
 }
 
 /// The API server, and the namespace of a site.
-#[non_exhaustive]
 pub struct Api {
     /// The connection.
     pub client: Client,

@@ -1,6 +1,6 @@
 //! What a client does differently for each kind of member.
 
-use holdfast_crds::ids::{MemberName, MemberRef};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::label;
 use holdfast_crds::reports::explain::Explanation;
 use k8s_openapi::api::core::v1::Pod;
@@ -14,11 +14,11 @@ pub fn node_of(pod: &Pod) -> Option<&str> {
 /// Whether this is a Pod of the member.
 pub fn is_pod_of(pod: &Pod, member: &MemberName) -> bool {
     let has = |key: &str, value: &str| pod.labels().get(key).is_some_and(|it| it == value);
-    match member.typed() {
-        MemberRef::Pool { pool, node } => {
+    match member {
+        MemberName::Pool { pool, node } => {
             has(label::NODE_LOCAL_POOL, pool.as_str()) && node_of(pod) == Some(node.as_str())
         }
-        MemberRef::Claims { garage_node } => has(label::NODE, garage_node),
+        MemberName::Claims { garage_node } => has(label::NODE, garage_node.as_str()),
     }
 }
 
@@ -34,8 +34,8 @@ pub fn next_step(entry: &Explanation, members: &[MemberName]) -> String {
 
 /// Whether it is a member on claims.
 pub fn has_claims(member: &MemberName) -> bool {
-    match member.typed() {
-        MemberRef::Pool { .. } => false,
-        MemberRef::Claims { .. } => true,
+    match member {
+        MemberName::Pool { .. } => false,
+        MemberName::Claims { .. } => true,
     }
 }

@@ -2,7 +2,6 @@
 
 /// What kind of obstacle it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ErrorKind {
     /// Something could not be read, written or understood.
     Failed,
@@ -19,7 +18,6 @@ pub enum ErrorKind {
 /// An obstacle, with what to do about it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
-#[non_exhaustive]
 pub struct Error {
     /// Its kind.
     pub kind: ErrorKind,

@@ -6,7 +6,6 @@ use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::reports::status::Verification;
 use holdfast_crds::resources::node::GarageNode;
-use holdfast_crds::resources::spec::CatchUp;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::ObjectMeta;
@@ -16,7 +15,6 @@ use super::notice::Notice;
 
 /// A GarageCluster with the GarageNodes of its namespace.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Site {
     /// The cluster.
     pub cluster: GarageCluster,
@@ -28,8 +26,6 @@ pub struct Site {
     pub machines: Machines,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
-    /// `spec.catchUp`, for estimates. It is read only for a single site.
-    pub catch_up: CatchUp,
     /// Some of the objects that lack a block. Only the operator reads them, while a member hands over its data.
     pub(crate) damaged: Vec<String>,
 }
@@ -60,7 +56,6 @@ impl Site {
             notices: Vec::new(),
             machines: Machines::default(),
             volumes: Ok(Inventory::EMPTY),
-            catch_up: CatchUp::default(),
             damaged: Vec::new(),
         }
     }

@@ -13,8 +13,6 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::act::{Action, Kind, Target};
-#[allow(deprecated)]
-pub use crate::compat::items::NODES_INTERVAL;
 pub use crate::controller_runtime::status_merge::merge_conditions;
 pub(crate) use crate::controller_runtime::status_merge::replacing;
 use crate::node_names::Places;

@@ -3,7 +3,7 @@
 pub mod claims;
 pub mod disk;
 
-use holdfast_crds::ids::{MemberName, MemberRef};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_reconciler::site_requests::backend::has_claims;
 pub use holdfast_reconciler::site_requests::backend::is_pod_of;
@@ -24,15 +24,15 @@ pub async fn disk_steps(
     image: Option<&str>,
 ) -> Result<String, Failure> {
     let member = request::member_named(site, word)?;
-    match member.typed() {
-        MemberRef::Pool { .. } => {
+    match member {
+        MemberName::Pool { .. } => {
             let helper = match image {
                 Some(image) => Some(disk::helper(api, site, &member, image).await?),
                 None => None,
             };
-            Ok(disk::text_keeping(site, word, new, keep, on_system_disk, helper.as_ref())?)
+            Ok(disk::text(site, word, new, keep, on_system_disk, helper.as_ref())?)
         }
-        MemberRef::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, keep, image)).await,
+        MemberName::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, keep, image)).await,
     }
 }
 
@@ -43,11 +43,11 @@ pub async fn access(
     member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
-    match member.typed() {
-        MemberRef::Pool { .. } => {
+    match member {
+        MemberName::Pool { .. } => {
             Ok(disk::access(site, member, &disk::helper(api, site, member, image).await?)?)
         }
-        MemberRef::Claims { .. } => Box::pin(claims::access(api, site, member, image)).await,
+        MemberName::Claims { .. } => Box::pin(claims::access(api, site, member, image)).await,
     }
 }
 

@@ -12,8 +12,6 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _};
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::resources::node::GarageNode;
-use holdfast_crds::resources::parse;
-use holdfast_crds::resources::spec::CatchUp;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_reconciler::site_requests;
 use holdfast_reconciler::site_requests::api::{ELSEWHERE, all};
@@ -21,7 +19,7 @@ pub use holdfast_reconciler::site_requests::{Site, api::Namespaced};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::{GetParams, ListParams, Patch, PatchParams, Request};
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Config};
 
@@ -133,19 +131,11 @@ impl Cluster {
     pub async fn site(&self, name: &str) -> Result<Site, Failure> {
         let (clusters, nodes): (Api<GarageCluster>, Api<GarageNode>) = (self.api(), self.api());
         let params = ListParams::default();
-        let read = async {
-            let request = Request::new(clusters.resource_url()).get(name, &GetParams::default());
-            let object: serde_json::Value =
-                self.client.request(request.map_err(kube::Error::BuildRequest)?).await?;
-            Ok((parse::cluster(&object).map_err(kube::Error::SerdeError)?, CatchUp::of(&object)))
-        };
-        let ((cluster, catch_up), nodes) = futures::try_join!(
-            Box::pin(self.call("garageclusters", name, read)),
+        let (cluster, nodes) = futures::try_join!(
+            Box::pin(self.call("garageclusters", name, clusters.get(name))),
             Box::pin(self.call("garagenodes", "", async { nodes.list(&params).await }))
         )?;
-        let mut site = Site::new(cluster, nodes.items);
-        site.catch_up = catch_up;
-        Ok(site)
+        Ok(Site::new(cluster, nodes.items))
     }
 
     /// With a test's client.

@@ -88,7 +88,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         Kind::Gateways => {
             return impossible("it ends when the gateways match the spec; to turn back, revert the spec");
         }
-        _ => return impossible("that cannot be cancelled; it changes no member"),
+        Kind::Proof => return impossible("that cannot be cancelled; it changes no member"),
     };
     if !arguments.yes && !dry_run {
         request::ask(&format!("{}: {what}. This cancels the {}.", site.name(), kind.word()))?;

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use self::case::Case;
 use self::target::Target;
-use crate::cli::{Replace, Waits};
+use crate::cli::Replace;
 use crate::observation::Observation;
 use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
@@ -78,7 +78,6 @@ impl Replacing {
 /// One run of the command.
 struct Job<'a> {
     args: &'a Replace,
-    waits: Waits,
     session: Session,
     screen: &'a mut Screen,
     target: Target,
@@ -98,17 +97,6 @@ pub async fn run(
     screen: &mut Screen,
     stop: impl Future<Output = ()>,
 ) -> Result<String, Failure> {
-    run_with(args, Waits::default(), timings, variable, screen, stop).await
-}
-
-pub(crate) async fn run_with(
-    args: &Replace,
-    waits: Waits,
-    timings: &Timings,
-    variable: impl Fn(&str) -> Option<String>,
-    screen: &mut Screen,
-    stop: impl Future<Output = ()>,
-) -> Result<String, Failure> {
     let mut ended = pin!(async {
         let Some(timeout) = args.timeout else {
             stop.await;
@@ -123,7 +111,7 @@ pub(crate) async fn run_with(
         }
     });
     let (mut job, observation) = tokio::select! {
-        opened = Box::pin(Job::open(args, waits, timings, variable, screen)) => opened?,
+        opened = Box::pin(Job::open(args, timings, variable, screen)) => opened?,
         failure = &mut ended => return Err(Failure { what: format!("{}; this run changed nothing", failure.what), ..failure }),
     };
     let mut result = tokio::select! {
@@ -153,7 +141,6 @@ pub(crate) async fn run_with(
 impl<'a> Job<'a> {
     async fn open(
         args: &'a Replace,
-        waits: Waits,
         timings: &Timings,
         variable: impl Fn(&str) -> Option<String>,
         screen: &'a mut Screen,
@@ -179,7 +166,7 @@ impl<'a> Job<'a> {
         let mut session = Session::open(&args.flags, http, access, settings, core, variable)?;
         session.accepted_loss.clone_from(&args.accept_metadata_loss);
         let factor = observation.factor.map_or(0, |factor| factor as usize);
-        Ok((Self { args, waits, session, screen, target, factor, connected: false }, observation))
+        Ok((Self { args, session, screen, target, factor, connected: false }, observation))
     }
 
     async fn work(&mut self, observation: &Observation) -> Result<String, Failure> {
@@ -391,7 +378,7 @@ impl<'a> Job<'a> {
             timeout: None,
             keep_waiting: false,
             failure_grace: FAILURE_GRACE,
-            waits: self.waits,
+            waits: self.args.waits,
         };
         let reads_content = self.args.content && !case.is_empty();
         if reads_content {

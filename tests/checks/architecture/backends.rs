@@ -14,8 +14,7 @@ fn only_the_shared_files_of_the_backend_module_name_a_particular_backend() {
     let backend_of = |path: &[String]| backends.iter().find(|backend| path.starts_with(backend));
     for (module, paths) in &imports.0 {
         let own = backend_of(module);
-        // `compat` is outside of the layers: it re-exports the paths of earlier releases.
-        if own.is_none() && module.first().is_some_and(|top| top == "backend" || top == "compat") {
+        if own.is_none() && module.first().is_some_and(|top| top == "backend") {
             continue;
         }
         let other = paths.iter().find(|path| backend_of(path).is_some_and(|used| Some(used) != own));

@@ -45,9 +45,8 @@ fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
         let path = path.join("::") + "::";
         order.iter().position(|(known, _)| path.starts_with(&format!("{known}::")))
     };
-    // `compat` uses everything, and modules re-export its items at their old paths. `testing` is not part of the operator.
-    let is_layered =
-        |path: &[String]| path.first().is_some_and(|first| first != "compat" && first != "testing");
+    // `testing` is not part of the operator.
+    let is_layered = |path: &[String]| path.first().is_some_and(|first| first != "testing");
     let mut upwards = BTreeSet::new();
     for (module, paths) in Imports::of_the_reconciler().0.iter().filter(|(module, _)| is_layered(module)) {
         for path in paths.iter().filter(|path| is_layered(path) && path[0].starts_with(char::is_lowercase)) {
@@ -101,6 +100,10 @@ fn the_plugin_does_not_use_the_standalone_commands() {
     super::sources(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../src/plugin")), &mut files);
     assert!(files.len() > 5);
     for file in files {
-        assert!(!std::fs::read_to_string(&file).unwrap().contains("holdfast_alone"), "{}", file.display());
+        assert!(
+            !std::fs::read_to_string(&file).unwrap().contains("holdfast_standalone"),
+            "{}",
+            file.display()
+        );
     }
 }

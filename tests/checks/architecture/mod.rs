@@ -4,7 +4,6 @@
 mod backends;
 mod imports;
 mod layers;
-mod real_paths;
 mod sleeps;
 mod targets;
 
@@ -51,7 +50,7 @@ fn crates_depend_on_each_other_in_one_direction_only() {
     for middle in ["holdfast-webhook", "holdfast-reconciler", "holdfast-certs", "holdfast-terminal"] {
         assert_eq!(ours(middle), ["holdfast-crds"], "{middle}");
     }
-    assert_eq!(ours("holdfast-alone"), ["holdfast-crds", "holdfast-reconciler", "holdfast-terminal"]);
+    assert_eq!(ours("holdfast-standalone"), ["holdfast-crds", "holdfast-reconciler", "holdfast-terminal"]);
     for (name, dependencies) in &direct {
         assert!(!dependencies.contains("holdfast-tests"), "{name} depends on the tests");
         if name != "holdfast-tests" {

@@ -48,34 +48,22 @@ const OBJECTS: u64 = 30;
 #[derive(clap::Parser)]
 #[command(args_override_self = true)]
 enum Program {
-    #[group(skip)]
-    Verify {
-        #[command(flatten)]
-        waits: holdfast_alone::cli::Waits,
-        #[command(flatten)]
-        args: holdfast_alone::cli::Verify,
-    },
-    #[group(skip)]
-    Replace {
-        #[command(flatten)]
-        waits: holdfast_alone::cli::Waits,
-        #[command(flatten)]
-        args: holdfast_alone::cli::Replace,
-    },
-    Status(holdfast_alone::cli::Status),
-    MayStop(holdfast_alone::cli::MayStop),
-    MissingBlocks(holdfast_alone::cli::MissingBlocks),
+    Verify(holdfast_standalone::cli::Verify),
+    Replace(holdfast_standalone::cli::Replace),
+    Status(holdfast_standalone::cli::Status),
+    MayStop(holdfast_standalone::cli::MayStop),
+    MissingBlocks(holdfast_standalone::cli::MissingBlocks),
 }
 
 /// Acts as `garage-holdfast` if the command line names one of its standalone commands.
 pub fn command() -> Option<ExitCode> {
     std::env::args().nth(1).filter(|word| Program::has_subcommand(word))?;
     Some(match Program::parse() {
-        Program::Verify { waits, args } => holdfast_alone::verify_with(&args, waits, &Timings::short()),
-        Program::Replace { waits, args } => holdfast_alone::replace_with(&args, waits, &Timings::short()),
-        Program::Status(args) => holdfast_alone::status(&args),
-        Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
-        Program::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
+        Program::Verify(args) => holdfast_standalone::verify(&args, &Timings::short()),
+        Program::Replace(args) => holdfast_standalone::replace(&args, &Timings::short()),
+        Program::Status(args) => holdfast_standalone::status(&args),
+        Program::MayStop(args) => holdfast_standalone::may_stop(&args, &Timings::short()),
+        Program::MissingBlocks(args) => holdfast_standalone::missing_blocks(&args),
     })
 }
 

@@ -28,7 +28,6 @@ pub const PROOF_SECONDS: i64 = 24 * 3600;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Federation {
     /// Whether every storage node belongs to a site that reports, or is listed in `unmanaged-nodes`.
     pub coordinated: bool,
@@ -62,7 +61,6 @@ pub struct Federation {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SiteReport {
     /// The UID of its GarageCluster.
     pub id: String,
@@ -129,7 +127,6 @@ pub type GatewayRole = (NodeId, Option<(String, Vec<String>)>);
 /// A request for the turn.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Turn {
     /// Random, and never used again.
     pub id: String,
@@ -141,7 +138,6 @@ pub struct Turn {
 
 /// How far a request for the turn is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum TurnPhase {
     /// It waits for votes.
     Asking,
@@ -161,7 +157,6 @@ impl Turn {
 /// A member's role goes from one identity to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Swap {
     /// The identity that loses the role.
     pub old: NodeId,
@@ -182,7 +177,6 @@ impl Swap {
 /// `status.federation.requestedTurn`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RequestedTurn {
     /// The value of the annotation.
     pub token: String,

@@ -21,7 +21,6 @@ pub(crate) const DEFAULT_REPLICAS: i32 = 2;
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Gateways {
     /// Each gateway, including those that are being removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -38,7 +37,6 @@ pub struct Gateways {
 /// One gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Gateway {
     /// The name of its GarageNode. An edge gateway has none, and is named after its Pod.
     pub name: String,
@@ -63,7 +61,6 @@ impl Gateway {
 /// A gateway role that this GarageCluster is responsible for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct OwnRole {
     /// The identity that has it.
     pub node_id: NodeId,
@@ -81,7 +78,6 @@ impl OwnRole {
 
 /// The state of a gateway. It gets clients only in `Serving`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum State {
     /// Its Garage does not run, or has not answered.
     Starting,

@@ -17,7 +17,6 @@ use crate::validate::Service;
 
 /// The objects of a site. A reconcile replaces the records with those that it has just decided.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Stored<'a> {
     cluster: &'a GarageCluster,
     nodes: Vec<&'a GarageNode>,

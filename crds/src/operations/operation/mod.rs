@@ -23,7 +23,6 @@ macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident => $word:literal,)*) => {
         /// An operation that takes more than one reconcile.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-        #[non_exhaustive]
         pub enum Kind {
             $($(#[$doc])* #[serde(rename = $word)] $kind,)*
         }
@@ -88,7 +87,6 @@ impl Kind {
 
 /// How far an operation is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub enum Stage {
     /// It has changed nothing yet, or is between two members.
     Requested,
@@ -102,7 +100,6 @@ pub enum Stage {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Activity {
     /// Which operation.
     pub kind: Kind,
@@ -134,7 +131,6 @@ pub struct Activity {
 
 /// What an activity does to a running proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ForProofs {
     /// Nothing.
     Nothing,

@@ -183,7 +183,6 @@ impl Activity {
 
 /// An operation that is about to start.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Start<'a> {
     kind: Kind,
     member: Option<&'a str>,

@@ -9,7 +9,6 @@ use crate::reports::status::Time;
 /// An entry of `status.keptVolumes`, and the value of the annotation `kept-for` of the volume.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct KeptRecord {
     /// The GarageCluster, as `namespace/name`.
     pub site: String,

@@ -2,7 +2,6 @@
 //!
 //! It is not in the status, because a step must change in the same write as the request that the step makes.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use kube::ResourceExt as _;
@@ -20,8 +19,7 @@ use crate::resources::v1beta2::GarageCluster;
 pub type VolumeOfClaim = BTreeMap<String, String>;
 
 /// The steps. They compare in the order in which they run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Step {
     /// A proof of the site.
     Verify,
@@ -31,6 +29,12 @@ pub enum Step {
     SetAside,
     /// The new disks are installed and checked.
     NewDisks,
+    /// The successor starts on the new disks, while the member keeps running.
+    Add,
+    /// The member's role and data move to the successor, and the site is proven.
+    Move,
+    /// The member is stopped and removed.
+    Retire,
     /// The member starts on the new disks.
     Release,
     /// Its new identity gets its role.
@@ -43,52 +47,12 @@ pub enum Step {
     Cancel,
     /// The end of a cancellation. The record stays while its request does, which would otherwise begin again.
     Cancelled,
-    /// After `NewDisks`: the successor starts on the new disks, while the member keeps running.
-    Add,
-    /// The member's role and data move to the successor, and the site is proven.
-    Move,
-    /// The member is stopped and removed.
-    Retire,
-}
-
-impl Step {
-    /// New variants are declared last, so that the released ones keep their discriminants.
-    const fn position(self) -> u8 {
-        match self {
-            Self::Verify => 0,
-            Self::Hold => 1,
-            Self::SetAside => 2,
-            Self::NewDisks => 3,
-            Self::Add => 4,
-            Self::Move => 5,
-            Self::Retire => 6,
-            Self::Release => 7,
-            Self::Replace => 8,
-            Self::Refill => 9,
-            Self::Done => 10,
-            Self::Cancel => 11,
-            Self::Cancelled => 12,
-        }
-    }
-}
-
-impl Ord for Step {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.position().cmp(&other.position())
-    }
-}
-
-impl PartialOrd for Step {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
 }
 
 /// A disk replacement. A release that adds a field must expect older ones to refuse the record, because they would skip a step.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
-#[non_exhaustive]
 pub struct Record {
     /// The UID of the GarageCluster. A copy of the annotation on another object has no effect.
     pub site_uid: String,

@@ -20,7 +20,6 @@ const WORDS: &str = "use token=TEXT, new=DISKS, to-node=NODE, add-first, pause, 
 
 /// The value of `replace-disk-request`: `MEMBER/IDENTITY`, followed by options that are named as the flags of `replace-disk`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskRequest {
     /// Whose disks are replaced.
     pub member: MemberName,
@@ -135,7 +134,6 @@ impl fmt::Display for DiskRequest {
 ///
 /// The answer is an annotation whose value is the member's identity and the occasion, so one that was left over confirms nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Question {
     /// The member may be stopped without a proof.
     Unverified,

@@ -27,7 +27,6 @@ const LONGEST_NAME: usize = 52;
 
 /// What began a replacement that has no request on the GarageCluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Origin {
     /// The annotation `cycle` of the member's GarageNode.
     Cycle,

@@ -3,14 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::ids::{MemberName, MemberRef, NodeId};
+use crate::ids::{MemberName, NodeId, PoolName};
 
 /// The name of the metadata volume in a member's Pod.
 pub const METADATA: &str = "metadata";
 
 /// The value of `new`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Selection {
     /// The metadata disk and all data disks.
     All,
@@ -76,7 +75,6 @@ pub fn is_storage(volume: &str) -> bool {
 
 /// The disks that are to be new.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Swap<'a> {
     /// Their member.
     pub member: &'a MemberName,
@@ -98,10 +96,7 @@ impl<'a> Swap<'a> {
 
     /// The pool of the member. One on claims has none.
     fn pool(&self) -> Option<&str> {
-        match self.member.typed() {
-            MemberRef::Pool { pool, .. } => Some(pool.as_str()),
-            MemberRef::Claims { .. } => None,
-        }
+        self.member.pool().map(PoolName::as_str)
     }
 
     /// Whether the member is tied to its Node. Its disks are then swapped physically, and it can move only by leaving its role to

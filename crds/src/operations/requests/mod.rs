@@ -146,7 +146,7 @@ fn segments<'a, const N: usize>(value: &'a str, form: &'static str) -> Result<[&
 
 fn pool_member(value: &str, pool: &str, node: &str) -> Result<MemberName, InvalidRequest> {
     let segment = |reason| InvalidRequest::Segment { value: value.to_owned(), reason };
-    Ok(MemberName {
+    Ok(MemberName::Pool {
         pool: pool.parse::<PoolName>().map_err(segment)?,
         node: node.parse::<KubernetesNodeName>().map_err(segment)?,
     })

@@ -17,7 +17,6 @@ pub type SyntaxCheck = fn(&str) -> Result<(), InvalidRequest>;
 
 /// How one request is handled.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct RequestSpec {
     /// The annotation on the GarageCluster.
     pub key: &'static str,
@@ -97,7 +96,6 @@ macro_rules! requests {
     ($(#[$enum_doc:meta])* enum $name:ident: $row:ty; $($(#[$doc:meta])* $kind:ident => $spec:expr,)*) => {
         $(#[$enum_doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[non_exhaustive]
         pub enum $name {
             $($(#[$doc])* $kind,)*
         }

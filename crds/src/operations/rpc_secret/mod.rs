@@ -14,7 +14,6 @@ pub const DOWNTIME: &str = "All members restart together, so clients get errors 
 /// `status.rpcSecretChange`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RpcSecretChange {
     /// The value of `change-rpc-secret` that began it.
     pub token: String,
@@ -28,7 +27,6 @@ pub struct RpcSecretChange {
 
 /// `status.rpcSecretChange.phase`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum RpcSecretPhase {
     /// The Secret gets the new value.
     Switching,

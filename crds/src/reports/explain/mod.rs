@@ -1041,11 +1041,11 @@ mod tests {
         UnownedKeysReason,
     };
     use crate::reports::conditions::{
-        AnotherControllerReason, ContentReason, DisruptionReason, EvidenceReason, FactorReason,
-        FederationReason, FederationVerifiedReason, FullyReplicatedReason, GatewayReason,
-        IdentityReplacedReason, MajorityReason, MonitoringReason, NodeReadyReason, OldTokenReason,
-        OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason,
-        ReplaceDiskReason, RolloutReason, RpcSecretReason, StatusPrunedReason, UnsupportedReason,
+        AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
+        FederationVerifiedReason, FullyReplicatedReason, GatewayReason, IdentityReplacedReason,
+        MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,
+        ReadyReason, RebuildReason, RemovalReason, ReplaceDiskReason, RolloutReason, RpcSecretReason,
+        StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -1076,8 +1076,8 @@ mod tests {
             UnownedKeys: UnownedKeysReason;
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
-            QuorumAtRisk: QuorumReason, MajorityReason;
-            DisruptionAllowed: DisruptionReason, EvidenceReason;
+            QuorumAtRisk: QuorumReason;
+            DisruptionAllowed: DisruptionReason;
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
             MembersRebuilt: RebuildReason;

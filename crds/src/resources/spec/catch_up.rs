@@ -1,11 +1,10 @@
-//! `spec.catchUp`. The released spec types cannot take another field, so it is read from the stored object.
+//! `spec.catchUp`.
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-/// What ends the waits after an outage and in a proof.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
+/// With `Evidence`, the next member may stop after one table sync, and a proof ends when the queues are empty. Defaults to `Timers`, which waits for Garage's own delays. It has no effect in a federation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CatchUp {
     /// Garage's periodic table sync and its delayed block checks.
     #[default]
@@ -17,18 +16,4 @@ pub enum CatchUp {
 impl CatchUp {
     /// The name of the field in the spec, and of its record in the status.
     pub const FIELD: &str = "catchUp";
-
-    /// The value in a GarageCluster of either version. One that this release does not know shortens no wait.
-    pub fn of(cluster: &Value) -> Self {
-        Self::deserialize(&cluster["spec"][Self::FIELD]).unwrap_or_default()
-    }
-
-    pub(crate) fn schema() -> Value {
-        json!({
-            "type": "string",
-            "enum": ["Timers", "Evidence"],
-            "description": "With `Evidence`, the next member may stop after one table sync, and a proof ends when the queues are \
-                empty. Defaults to `Timers`, which waits for Garage's own delays. It has no effect in a federation.",
-        })
-    }
 }

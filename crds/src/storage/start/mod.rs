@@ -29,7 +29,6 @@ pub const AUTHORITIES_FILE: &str = "ca.crt";
 /// What the operator tells the check about the site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct List {
     /// The UID of the GarageCluster. A backup tool also restores the list of another one.
     pub cluster_uid: String,
@@ -123,7 +122,6 @@ pub struct Memory {
 
 /// What the metadata disk holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Content {
     /// Neither a database nor a layout, and the data disks hold no block.
     #[default]
@@ -138,7 +136,6 @@ pub enum Content {
 
 /// What the check has read from the disks.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Disks {
     /// The identity with which Garage would start.
     pub identity: Option<NodeId>,
@@ -156,7 +153,6 @@ pub struct Disks {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Report {
     /// Why Garage does not start.
     pub refusal: Option<String>,
@@ -174,7 +170,6 @@ pub struct Report {
 
 /// What the check does.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Decision {
     /// What it reports.
     pub report: Report,

@@ -11,14 +11,13 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt as _};
 
 use super::switch::{self, Replicas};
-use super::{live, opt_in, rebuild, retention, retirement, roster};
+use super::{live, opt_in, rebuild, retention, retirement};
 use crate::act::Action;
 use crate::backend::{
     LiveObjects, LiveState, Machine, MemberBackend, OutdatedDisks, Pins, Retirement, SiteState, Succession,
     Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
-use crate::site::members::member::Profile;
 use crate::site::members::record::Record;
 use crate::site::pods;
 use crate::site::resources::owners;
@@ -33,10 +32,6 @@ pub(crate) struct ClaimsMember<'a> {
 impl MemberBackend for ClaimsMember<'_> {
     fn words(&self) -> &'static Words {
         &switch::WORDS
-    }
-
-    fn profile(&self) -> &'static Profile {
-        &roster::PROFILE
     }
 
     fn is_stopped(&self, view: &KubernetesView) -> bool {

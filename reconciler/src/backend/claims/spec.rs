@@ -99,6 +99,7 @@ pub(super) fn member(
         site.image.clone()
     };
     OnClaims {
+        garage_node: member.to_string(),
         member_name: member,
         uid: node.uid().unwrap_or_default(),
         generation: node.metadata.generation.unwrap_or_default(),

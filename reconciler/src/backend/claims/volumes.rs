@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::storage::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
 use holdfast_crds::text::units::{Quantity, amount};
@@ -66,9 +67,9 @@ fn disks(set: &StatefulSet) -> impl Iterator<Item = (String, String)> {
 pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
-        let Some(member) = node.member().filter(|member| member.garage_node().is_some()) else { continue };
+        let Some(MemberName::Claims { garage_node }) = node.member() else { continue };
         let Ok(volumes) = Volumes::of_node(node.spec.storage.as_ref()) else { continue };
-        names.extend(volumes.all().map(|volume| volume.claim_name(member.node.as_str())));
+        names.extend(volumes.all().map(|volume| volume.claim_name(garage_node.as_str())));
     }
     names.retain(|name| !view.claims.contains_key(name));
     names

@@ -7,6 +7,7 @@ use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use holdfast_crds::reports::conditions::PoolsReason;
 use kube::core::Selector;
 
+use super::PoolMember;
 use super::membership::Members;
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
@@ -18,12 +19,11 @@ pub(crate) fn absent(
     site: &Site,
     members: &Members<'_>,
     problems: &[Problem],
-    member: &MemberName,
+    &PoolMember { name, pool, node }: &PoolMember<'_>,
 ) -> Option<String> {
-    if members.all.contains_key(member) {
+    if members.all.contains_key(name) {
         return None;
     }
-    let MemberName { pool, node } = member;
     // The pools select too many Nodes, so no member was evaluated.
     if let Some(problem) = problems.first().filter(|_| members.stopped && members.all.is_empty()) {
         return Some(problem.message.clone());
@@ -47,7 +47,9 @@ pub fn is_gone(site: &Site, members: &Members<'_>, member: &MemberName) -> bool 
     let mut pools = site.pools.iter();
     // The pools select too many Nodes, so no member was evaluated.
     !(members.all.contains_key(member) || members.stopped && members.all.is_empty())
-        && pools.any(|pool| pool.name == member.pool && Selector::try_from(pool.selector.clone()).is_ok())
+        && pools.any(|pool| {
+            member.pool() == Some(&pool.name) && Selector::try_from(pool.selector.clone()).is_ok()
+        })
 }
 
 /// Why the pools do not activate a member, as their condition says it. `None` if nothing blocks the activation.
@@ -63,7 +65,7 @@ pub fn blocked(
     }
     let blocks = |problem: &&Problem| match problem.reason {
         PoolsReason::IdentityCollision => members.stopped,
-        _ => problem.node.as_ref() == Some(&member_name.node),
+        _ => problem.node.as_ref() == Some(&member.node_name),
     };
     problems.iter().find(blocks).map(|problem| problem.message.clone())
 }

@@ -24,7 +24,7 @@ pub fn keep(
     for pool in &mut site.pools {
         // These disks are empty until a member has an identity, so a mistyped path can still be corrected.
         let has_data =
-            |(member, record): (&MemberName, &Record)| member.pool == pool.name && record.has_data();
+            |(member, record): (&MemberName, &Record)| member.pool() == Some(&pool.name) && record.has_data();
         let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
         let runs = set.and_then(|set| {
             serde_json::from_str::<DiskLayout>(set.annotations().get(workload::DISK_LAYOUT)?).ok()

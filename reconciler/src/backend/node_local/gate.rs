@@ -59,7 +59,7 @@ pub fn plan(
                         && is_pool_pod(other)
                         && !is_over(other)
                         && !is_gated(other)
-                        && target_node(other) == Some(member.pair.node.as_str())
+                        && target_node(other) == Some(member.node_name.as_str())
                 })
                 .filter_map(|other| other.metadata.name.as_deref())
                 .collect();
@@ -68,7 +68,7 @@ pub fn plan(
                     PoolsReason::WaitingForPreviousNodeLocalPoolPod,
                     format!(
                         "{} waits for Pod {other}, which is still on Node {}",
-                        member.pair, member.pair.node
+                        member.pair, member.node_name
                     ),
                 ));
             } else if !is_from_template(member, pod) || starts_older(member, pod) {
@@ -137,7 +137,7 @@ fn release(pod: &Pod) -> Action {
 /// Records the Node of a scheduled Pod in a label and an annotation.
 fn name_node(member: &Member<'_>, pod: &Pod) -> Option<Action> {
     pod.spec.as_ref()?.node_name.as_ref()?;
-    let node: &KubernetesNodeName = &member.pair.node;
+    let node: &KubernetesNodeName = &member.node_name;
     let value = names::kubernetes_node_label_value(node);
     let have_label = pod.labels().get(label::KUBERNETES_NODE).map(String::as_str);
     let have_annotation = pod.annotations().get(annotation::node::KUBERNETES_NODE).map(String::as_str);

@@ -11,14 +11,13 @@ use kube::core::{Selector, SelectorExt as _};
 use kube::{Client, ResourceExt as _};
 
 use super::switch::{self, ActivationLabel};
-use super::{absence, live, pins, roster};
+use super::{absence, live, pins};
 use crate::act::{Action, PatchBuilder, Target};
 use crate::backend::{
     LiveObjects, LiveState, Machine, MemberBackend, OutdatedDisks, Pins, Retirement, SiteState, Succession,
     Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
-use crate::site::members::member::Profile;
 use crate::site::members::record::Record;
 use crate::site::pods;
 
@@ -40,10 +39,6 @@ impl MemberBackend for PoolMember<'_> {
         &switch::WORDS
     }
 
-    fn profile(&self) -> &'static Profile {
-        &roster::PROFILE
-    }
-
     /// Its Node exists and lacks the activation label.
     fn is_stopped(&self, view: &KubernetesView) -> bool {
         let label = view.cluster.id().map(|id| id.activation_label(self.pool));
@@ -63,7 +58,7 @@ impl MemberBackend for PoolMember<'_> {
         _: bool,
     ) -> BoxFuture<'f, Option<LiveObjects>> {
         let (namespace, cluster) = (view.cluster.namespace().unwrap_or_default(), view.cluster.name_any());
-        async move { Some(live::fetch(client, &namespace, &cluster, self.name).await) }.boxed()
+        async move { Some(live::fetch(client, &namespace, &cluster, self).await) }.boxed()
     }
 
     fn state(
@@ -93,7 +88,7 @@ impl MemberBackend for PoolMember<'_> {
     }
 
     fn absent(&self, site: &SiteState<'_>) -> Option<String> {
-        absence::absent(site.view, site.site, site.pools, site.problems, self.name)
+        absence::absent(site.view, site.site, site.pools, site.problems, self)
     }
 
     fn blocked(&self, site: &SiteState<'_>) -> Option<String> {

@@ -48,6 +48,8 @@ pub struct Member<'a> {
     pub pair: MemberName,
     /// The pool.
     pub pool: &'a Pool,
+    /// The name of the Node.
+    pub node_name: KubernetesNodeName,
     /// The Node.
     pub node: &'a Node,
     /// The pool's DaemonSet.
@@ -81,7 +83,7 @@ pub struct Member<'a> {
 impl Member<'_> {
     /// The value of the activation label on the Node.
     pub fn label(&self, site: &Site) -> Option<&str> {
-        self.node.labels().get(&site.id.activation_label(&self.pair.pool)).map(String::as_str)
+        self.node.labels().get(&site.id.activation_label(&self.pool.name)).map(String::as_str)
     }
 
     /// Whether the Node carries the current token.
@@ -93,12 +95,6 @@ impl Member<'_> {
     pub fn identity(&self) -> Option<NodeId> {
         let id = self.process.as_ref()?.id?;
         self.recorded.is_none_or(|recorded| recorded == id).then_some(id)
-    }
-
-    /// Recorded and actual identity, where they differ (N10).
-    pub fn other_identity(&self) -> Option<(NodeId, NodeId)> {
-        let actual = self.process.as_ref()?.id?;
-        self.recorded.filter(|recorded| *recorded != actual).map(|recorded| (recorded, actual))
     }
 }
 
@@ -173,7 +169,7 @@ impl<'a> Members<'a> {
                 ));
             }
             for pool in pools {
-                let member_name = MemberName { pool: pool.name.clone(), node: node_name.clone() };
+                let member_name = MemberName::Pool { pool: pool.name.clone(), node: node_name.clone() };
                 if excluded.contains(&member_name) {
                     continue;
                 }
@@ -181,7 +177,7 @@ impl<'a> Members<'a> {
                     site,
                     input,
                     records.get(&member_name),
-                    member_name.clone(),
+                    node_name.clone(),
                     pool,
                     node,
                     problems,
@@ -216,7 +212,7 @@ impl<'a> Members<'a> {
         let mut taken: BTreeMap<String, MemberName> =
             records.values().map(|record| (record.name.clone(), record.pair.clone())).collect();
         for member in self.all.values_mut().filter(|member| member.record.is_none()) {
-            let name = names::garage_node_name(&site.id.name, &member.pair.pool, &member.pair.node);
+            let name = names::garage_node_name(&site.id.name, &member.pool.name, &member.node_name);
             match taken.entry(name) {
                 Entry::Vacant(free) => drop(free.insert(member.pair.clone())),
                 Entry::Occupied(other) => {
@@ -261,7 +257,7 @@ impl<'a> Members<'a> {
             let active = |(_, node): &(_, &Arc<Node>)| node.labels().contains_key(&activation);
             for (name, _) in input.observation.kubernetes.nodes.iter().filter(active) {
                 let Ok(node_name) = name.parse() else { continue };
-                let member = MemberName { pool: pool.name.clone(), node: node_name };
+                let member = MemberName::Pool { pool: pool.name.clone(), node: node_name };
                 if !self.all.contains_key(&member) {
                     gone.insert(member);
                 }
@@ -297,20 +293,20 @@ impl<'a> Members<'a> {
     /// The next step for a member that has a GarageNode but no Node, and is not being drained.
     fn way_out(&mut self, site: &Site, input: &Input<'_>, record: &Record) -> Option<String> {
         let (member_name, id) = (&record.pair, record.node_id()?);
+        let MemberName::Pool { pool, node: node_name } = member_name else { return None };
         let core = input.observation.garage.core.as_ref().ok()?;
-        let node = input.observation.kubernetes.nodes.get(member_name.node.as_str());
+        let node = input.observation.kubernetes.nodes.get(node_name.as_str());
         let node = node.filter(|node| node.metadata.deletion_timestamp.is_none());
         let elsewhere = self.all.values().find(|member| member.identity() == Some(id));
         let has_role = core.layout.roles.contains_key(&id);
         if has_role && elsewhere.is_none() {
-            let is_declared = site.pools.iter().any(|pool| pool.name == member_name.pool);
+            let is_declared = site.pools.iter().any(|declared| declared.name == *pool);
             self.lost |= node.is_none();
             return (node.is_none() && is_declared).then(|| {
                 format!(
-                    "Node {} of {member_name} is gone, and becomes a member again when its kubelet registers it. \
+                    "Node {node_name} of {member_name} is gone, and becomes a member again when its kubelet registers it. \
                      If another machine replaces it permanently, give that machine the pool's labels and \
                      set the annotation {}={member_name}/{id}",
-                    member_name.node,
                     annotation::cluster::REPLACE_IDENTITY,
                 )
             });
@@ -319,11 +315,10 @@ impl<'a> Members<'a> {
             Some(member) if has_role => format!("its disk now belongs to {}", member.pair),
             _ => format!("its identity ({}) no longer has a role", id.short()),
         };
-        let activation = site.id.activation_label(&member_name.pool);
-        let label =
-            node.filter(|node| node.labels().contains_key(&activation)).map_or_else(String::new, |_| {
-                format!(", and kubectl label node {} {activation}-", member_name.node)
-            });
+        let activation = site.id.activation_label(pool);
+        let label = node
+            .filter(|node| node.labels().contains_key(&activation))
+            .map_or_else(String::new, |_| format!(", and kubectl label node {node_name} {activation}-"));
         Some(format!(
             "{member_name} is no longer a member, and {why}: remove what is left of it (kubectl delete garagenode \
              -n {} {}{label})",
@@ -393,11 +388,12 @@ impl<'a> Member<'a> {
         site: &Site,
         input: &Input<'a>,
         record: Option<&'a Record>,
-        member: MemberName,
+        node_name: KubernetesNodeName,
         pool: &'a Pool,
         node: &'a Node,
         problems: &mut Vec<Problem>,
     ) -> Self {
+        let member = MemberName::Pool { pool: pool.name.clone(), node: node_name.clone() };
         let kubernetes = &input.observation.kubernetes;
         let daemon_set =
             kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name)).map(Arc::as_ref);
@@ -405,7 +401,7 @@ impl<'a> Member<'a> {
         let mut skipped = false;
         let mut damaged = |what: String| {
             skipped = true;
-            problems.push(Problem::on_node(&member.node, PoolsReason::RecordDamaged, what));
+            problems.push(Problem::on_node(&node_name, PoolsReason::RecordDamaged, what));
         };
         let annotations = node.annotations();
         let claim = annotations.get(&site.id.host_path_claim_annotation(&pool.name)).and_then(|text| {
@@ -437,7 +433,7 @@ impl<'a> Member<'a> {
                 .iter()
                 .map(Arc::as_ref)
                 .filter(|pod| {
-                    gate::is_owned_by(pod, daemon_set) && gate::target_node(pod) == Some(member.node.as_str())
+                    gate::is_owned_by(pod, daemon_set) && gate::target_node(pod) == Some(node_name.as_str())
                 })
                 .filter(|pod| pod.metadata.deletion_timestamp.is_none())
                 .max_by_key(|pod| pod.metadata.creation_timestamp.clone())
@@ -453,6 +449,7 @@ impl<'a> Member<'a> {
         Self {
             pair: member,
             pool,
+            node_name,
             node,
             daemon_set,
             token,
@@ -472,7 +469,7 @@ impl<'a> Member<'a> {
 
     /// Whether another claim on the Node covers directories of this member. Reports the conflict.
     fn other_claims(&self, site: &Site, problems: &mut Vec<Problem>) -> bool {
-        let own = site.id.host_path_claim_annotation(&self.pair.pool);
+        let own = site.id.host_path_claim_annotation(&self.pool.name);
         let paths = self.pool.host_paths();
         for (key, text) in self.node.annotations() {
             if *key == own || !key.starts_with(&format!("{PREFIX}gc-")) || !key.ends_with("-hostpath-claim") {
@@ -482,18 +479,18 @@ impl<'a> Member<'a> {
                 Ok(other) => other.overlap(&paths).map(|path| {
                     format!(
                         "{path} on Node {} is claimed by pool {} of GarageCluster {}/{}; choose other directories for pool {}",
-                        self.pair.node,
+                        self.node_name,
                         other.node_local_pool_name,
                         other.cluster_namespace,
                         other.cluster_name,
-                        self.pair.pool,
+                        self.pool.name,
                     )
                 }),
                 Err(error) => Some(format!("a HostPath claim on Node {} cannot be read ({error}) and may overlap the pool's \
-                     directories; correct the annotation {key}", self.pair.node)),
+                     directories; correct the annotation {key}", self.node_name)),
             };
             if let Some(message) = conflict {
-                problems.push(Problem::on_node(&self.pair.node, PoolsReason::HostPathConflict, message));
+                problems.push(Problem::on_node(&self.node_name, PoolsReason::HostPathConflict, message));
                 return true;
             }
         }
@@ -518,24 +515,24 @@ impl<'a> Member<'a> {
         let mut claim = self
             .claim
             .clone()
-            .unwrap_or_else(|| HostPathClaim::new(&site.id, &self.pair.pool, self.pool.host_paths()));
+            .unwrap_or_else(|| HostPathClaim::new(&site.id, &self.pool.name, self.pool.host_paths()));
         claim.add_paths(self.pool.host_paths());
         claim.garage_node_id = claim.garage_node_id.or(id);
 
         let annotations = self.node.annotations();
         let mut wanted: Vec<(&str, String, String)> = Vec::new();
         if let Some(token) = self.token.as_ref().filter(|_| !self.held) {
-            wanted.push(("labels", site.id.activation_label(&self.pair.pool), token.clone()));
+            wanted.push(("labels", site.id.activation_label(&self.pool.name), token.clone()));
         } else if self.token.is_none() && self.claim.is_none() {
             // Nothing is claimed before there is a DaemonSet to run there.
             return None;
         }
-        let claim_key = site.id.host_path_claim_annotation(&self.pair.pool);
+        let claim_key = site.id.host_path_claim_annotation(&self.pool.name);
         if self.claim.as_ref() != Some(&claim) {
             wanted.push(("annotations", claim_key, claim.to_annotation()));
         }
         if let Some(id) = id.filter(|_| self.identity_annotation.is_none()) {
-            wanted.push(("annotations", site.id.identity_annotation(&self.pair.pool), id.to_string()));
+            wanted.push(("annotations", site.id.identity_annotation(&self.pool.name), id.to_string()));
         }
         let current = |map: &str, key: &str| -> Option<&str> {
             let map = if map == "labels" { self.node.labels() } else { annotations };
@@ -555,7 +552,7 @@ impl<'a> Member<'a> {
             patch = patch.set_entry(map, &key, current(map, &key), value);
         }
         Some(Action::Patch {
-            target: Target::node(self.pair.node.as_str()),
+            target: Target::node(self.node_name.as_str()),
             status: false,
             patch: patch.build(),
             dry_run: false,

@@ -18,8 +18,3 @@ mod unscheduled;
 pub(crate) mod workloads;
 
 pub(super) use member::PoolMember;
-
-/// The pool members of a site, as this backend knows them.
-pub(crate) const fn members_of<'a>(site: &super::SiteState<'a>) -> &'a membership::Members<'a> {
-    site.pools
-}

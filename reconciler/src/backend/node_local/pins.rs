@@ -1,10 +1,11 @@
 //! Moves and removes the records of a pool member's identity.
 
-use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::{HostPathClaim, annotation, clean_path};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 
+use super::PoolMember;
 use super::membership::Member;
 use crate::act::{Kind, PatchBuilder, Target};
 use crate::backend::{Pins, Write};
@@ -29,8 +30,8 @@ pub(crate) fn pins(
     new: NodeId,
 ) -> Result<Pins, String> {
     let member_name = &member.pair;
-    let claim_key = site.id.host_path_claim_annotation(&member_name.pool);
-    let identity_key = site.id.identity_annotation(&member_name.pool);
+    let claim_key = site.id.host_path_claim_annotation(&member.pool.name);
+    let identity_key = site.id.identity_annotation(&member.pool.name);
     let annotations = node.annotations();
     let mut claim = match annotations.get(&claim_key).map(|text| HostPathClaim::parse(text)) {
         Some(Ok(claim)) => claim,
@@ -38,7 +39,7 @@ pub(crate) fn pins(
             return Err(format!("the HostPath claim of {member_name} cannot be read: {error}"));
         }
         // The Node object was recreated, so it is claimed again with its current identity.
-        None => HostPathClaim::new(&site.id, &member_name.pool, member.pool.host_paths()),
+        None => HostPathClaim::new(&site.id, &member.pool.name, member.pool.host_paths()),
     };
     let current = |key: &str| annotations.get(key).map(String::as_str);
     let named = [claim.garage_node_id, current(&identity_key).and_then(|id| id.parse().ok())];
@@ -58,7 +59,7 @@ pub(crate) fn pins(
         pin: record.pin(),
         status: record.node_id(),
         move_node: Write::Patch {
-            target: Target::node(member_name.node.as_str()),
+            target: Target::node(member.node_name.as_str()),
             status: false,
             patch: move_node.build(),
         },
@@ -70,14 +71,14 @@ pub(crate) fn pins(
 /// Removes the records of a member whose role went to a successor: those on its Node, if that still exists, and its GarageNode.
 pub(crate) fn left(
     site: &Site,
-    member: &MemberName,
+    member: &PoolMember<'_>,
     node: Option<&Node>,
     record: Option<&Record>,
 ) -> Vec<Write> {
     let written = [
-        ("labels", site.id.activation_label(&member.pool)),
-        ("annotations", site.id.host_path_claim_annotation(&member.pool)),
-        ("annotations", site.id.identity_annotation(&member.pool)),
+        ("labels", site.id.activation_label(member.pool)),
+        ("annotations", site.id.host_path_claim_annotation(member.pool)),
+        ("annotations", site.id.identity_annotation(member.pool)),
     ];
     let of_node = node.filter(|node| node.metadata.deletion_timestamp.is_none()).and_then(|node| {
         let of = |map: &str| if map == "labels" { node.labels() } else { node.annotations() };

@@ -41,8 +41,8 @@ pub(crate) fn keep(
         };
         let activation = site.id.activation_label(&pool.name);
         // A held member has no activation label, and must be able to return.
-        let recorded = records.keys().filter(|member| member.pool == pool.name);
-        let recorded = recorded.filter_map(|member| view.nodes.get(member.node.as_str()));
+        let recorded = records.keys().filter(|member| member.pool() == Some(&pool.name));
+        let recorded = recorded.filter_map(|member| view.nodes.get(member.fixed_node()?));
         let active = view.nodes.values().filter(|node| node.labels().contains_key(&activation));
         let Some(why) = recorded.chain(active).find_map(|node| excludes(&applied, &requested, node)) else {
             continue;

@@ -1,6 +1,6 @@
 //! The records of a pool member: its identity on its Node, its GarageNode and its role.
 
-use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::{self, annotation, label, tag};
 use serde_json::{Map, Value, json};
 
@@ -35,7 +35,7 @@ pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'stat
 
 /// The committed role with the member's tags. It identifies the member when every record is gone.
 fn role_by_tags(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
-    let MemberName { pool, node } = &member.pair;
+    let (pool, node) = (&member.pool.name, &member.node_name);
     let tags = [format!("{}{pool}", tag::NODE_LOCAL_POOL), format!("{}{node}", tag::KUBERNETES_NODE)];
     let reported = member.process.as_ref().and_then(|process| process.id);
     let tagged = recovery::by_tags(site, input, zone(site, member).as_deref(), &tags);
@@ -51,7 +51,7 @@ pub fn zone(site: &Site, member: &Member<'_>) -> Option<String> {
 /// The stable RPC address of a member, where the pool has a template for it.
 pub fn public_address(site: &Site, member: &Member<'_>) -> Option<String> {
     let template = member.pool.rpc_public_addr_template.as_ref()?;
-    Some(identity::with_port(site, template.replace("{nodeName}", member.pair.node.as_str())))
+    Some(identity::with_port(site, template.replace("{nodeName}", member.node_name.as_str())))
 }
 
 /// The identity that the Node's records should name: the recorded one, or else the one that has the member's role.
@@ -77,11 +77,11 @@ pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
         label::CLUSTER: site.id.name,
         label::TIER: label::TIER_STORAGE,
         label::APP_MANAGED_BY: label::MANAGED_BY_NODE,
-        label::NODE_LOCAL_POOL: member.pair.pool.as_str(),
-        label::KUBERNETES_NODE: names::kubernetes_node_label_value(&member.pair.node),
+        label::NODE_LOCAL_POOL: member.pool.name.as_str(),
+        label::KUBERNETES_NODE: names::kubernetes_node_label_value(&member.node_name),
     });
     let mut annotations = Map::new();
-    annotations.insert(annotation::node::KUBERNETES_NODE.into(), member.pair.node.as_str().into());
+    annotations.insert(annotation::node::KUBERNETES_NODE.into(), member.node_name.as_str().into());
     let claimed = member.claim.as_ref().and_then(|claim| claim.garage_node_id);
     // Admission keeps a pinned status.nodeId, so one that only an empty disk reported is corrected first.
     let is_settled =
@@ -91,7 +91,7 @@ pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
     }
     let Some(zone) = zone(site, member) else { return Vec::new() };
     let spec = spec(site, member, &zone);
-    let name = names::garage_node_name(&site.id.name, &member.pair.pool, &member.pair.node);
+    let name = names::garage_node_name(&site.id.name, &member.pool.name, &member.node_name);
 
     let Some(record) = member.record else {
         let scheduled =
@@ -124,8 +124,8 @@ fn spec(site: &Site, member: &Member<'_>, zone: &str) -> Value {
     let mut spec = Map::new();
     spec.insert("clusterRef".into(), json!({ "name": site.id.name }));
     spec.insert("backing".into(), "NodeLocalPool".into());
-    spec.insert("kubernetesNodeName".into(), member.pair.node.as_str().into());
-    spec.insert("nodeLocalPoolName".into(), member.pair.pool.as_str().into());
+    spec.insert("kubernetesNodeName".into(), member.node_name.as_str().into());
+    spec.insert("nodeLocalPoolName".into(), member.pool.name.as_str().into());
     match &site.zone_from {
         Some(key) => {
             spec.insert("zone".into(), site.zone.clone().into());
@@ -153,8 +153,8 @@ pub fn desired(site: &Site, member: &Member<'_>) -> Option<Role> {
         zone: zone(site, member)?,
         capacity: Some(member.pool.capacity),
         tags: site.id.role_tags(
-            &member.pair.pool,
-            &member.pair.node,
+            &member.pool.name,
+            &member.node_name,
             site.tags.iter().map(String::as_str),
             address.as_deref(),
         ),

@@ -21,7 +21,7 @@ pub(crate) fn plan(site: &Site, members: &Members<'_>, view: &KubernetesView, ac
     }
     let mut pools: BTreeMap<&str, Vec<&Member<'_>>> = BTreeMap::new();
     for member in members.all.values().filter(|member| member.is_active(site) && member.unmade.is_none()) {
-        pools.entry(member.pair.pool.as_str()).or_default().push(member);
+        pools.entry(member.pool.name.as_str()).or_default().push(member);
     }
     for (set, state) in pools.values().filter_map(|active| overlooked(active, view)) {
         let updates_it = |action: &Action| match action {
@@ -48,7 +48,7 @@ fn overlooked<'a>(active: &[&Member<'a>], view: &KubernetesView) -> Option<(&'a 
     if usize::try_from(set.status.as_ref()?.desired_number_scheduled).ok()? >= active.len() {
         return None;
     }
-    let nodes: BTreeSet<&str> = waiting().map(|member| member.pair.node.as_str()).collect();
+    let nodes: BTreeSet<&str> = waiting().map(|member| member.node_name.as_str()).collect();
     let is_there = |pod| is_pool_pod(pod) && target_node(pod).is_some_and(|node| nodes.contains(node));
     let pods: BTreeSet<&str> =
         view.pods.iter().filter(|pod| is_there(pod)).filter_map(|pod| pod.metadata.uid.as_deref()).collect();

@@ -53,21 +53,6 @@ pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> 
     let member_name = &member.pair;
     let mut wake_after = None;
     let lacks = lacks(site, member, now, &mut wake_after);
-    member::Member {
-        inactive: (!member.is_active(site))
-            .then(|| format!("the Node of {member_name} does not have the current activation label")),
-        lacks,
-        wake_after,
-        role: records::desired(site, member)
-            .ok_or_else(|| identity::lacks_zone(member_name.node.as_str(), site.zone_from.as_deref())),
-        public_address: records::public_address(site, member),
-        advertised_address: records::public_address(site, member),
-        ..as_it_runs(member)
-    }
-}
-
-/// What is known of a pool member without the rest of its site.
-pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
     let pool = member.pool;
     member::Member {
         name: member.pair.clone(),
@@ -79,13 +64,15 @@ pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
         process: member.process.clone(),
         recorded: member.recorded,
         has_workload: member.token.is_some(),
-        inactive: None,
-        lacks: None,
-        wake_after: None,
-        role: Err(String::new()),
+        inactive: (!member.is_active(site))
+            .then(|| format!("the Node of {member_name} does not have the current activation label")),
+        lacks,
+        wake_after,
+        role: records::desired(site, member)
+            .ok_or_else(|| identity::lacks_zone(member.node_name.as_str(), site.zone_from.as_deref())),
+        public_address: records::public_address(site, member),
+        advertised_address: records::public_address(site, member),
         capacity: pool.capacity,
-        public_address: None,
-        advertised_address: None,
         image: &pool.image,
         withheld_image: pool.withheld_image.as_deref(),
         mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),
@@ -129,7 +116,7 @@ fn lacks(
         return Some(waits(format!("{member_name} waits for its DaemonSet")));
     }
     if !member.is_active(site) {
-        return Some(waits(format!("{member_name} is not active on Node {}", member_name.node)));
+        return Some(waits(format!("{member_name} is not active on Node {}", member.node_name)));
     }
     let Some(pod) = member.pod else {
         return Some(match &member.unmade {
@@ -152,13 +139,13 @@ fn lacks(
         let why = startup::scheduler_says(pod);
         return Some(waits(format!(
             "Pod {name} of {member_name} is not scheduled on Node {}{why}",
-            member_name.node
+            member.node_name
         )));
     }
     if let Some(process) = &member.process {
         return startup::unidentified(member_name, pod, process);
     }
-    Some(match startup::not_running(member_name, &PROFILE, member_name.node.as_str(), pod) {
+    Some(match startup::not_running(member_name, &PROFILE, member.node_name.as_str(), pod) {
         // A machine whose role went to another one returns as a new member, because its Node still has the pool's labels.
         NotRunning::Known(problem)
             if problem.reason == PoolsReason::DiskRefused && member.recorded.is_none() =>
@@ -198,7 +185,7 @@ fn marker_missing(member: &Member<'_>, pod: &Pod) -> Problem {
             "{member_name} cannot start on Node {}: a marker file is missing ({}{which}), so the disk counts as \
              not mounted. Mount the disk. On a new disk, create the file once inside the mounted file \
              system",
-            member_name.node,
+            member.node_name,
             named.join(", "),
         ),
     )

@@ -56,7 +56,7 @@ impl Succession for PoolMember<'_> {
         let free: Vec<&MemberName> = members
             .all
             .values()
-            .filter(|member| member.pair.pool == member_name.pool && member.pair != *member_name)
+            .filter(|member| member.pool.name == *self.pool && member.pair != *member_name)
             .filter(|member| is_free(member.recorded.or_else(|| member.process.as_ref()?.id)))
             .map(|member| &member.pair)
             .collect();
@@ -65,7 +65,7 @@ impl Succession for PoolMember<'_> {
             [] => nobody(format!(
                 "and every other member of pool {} already has a role: give the new machine the pool's labels, \
              or register it as {}",
-                member_name.pool, member_name.node
+                self.pool, self.node
             )),
             many => {
                 let many: Vec<String> = many.iter().map(ToString::to_string).collect();
@@ -89,13 +89,13 @@ impl Succession for PoolMember<'_> {
             let label = site.site.zone_from.as_deref().unwrap_or_default();
             (
                 Reason::WaitingForNewProcess,
-                format!("Node {} lacks the label {label} that spec.zoneFrom names", member_name.node),
+                format!("Node {} lacks the label {label} that spec.zoneFrom names", member.node_name),
             )
         })
     }
 
     fn leftovers(&self, site: &SiteState<'_>) -> Vec<Write> {
         let node = site.view.nodes.get(self.node.as_str()).map(AsRef::as_ref);
-        pins::left(site.site, self.name, node, site.records.get(self.name))
+        pins::left(site.site, self, node, site.records.get(self.name))
     }
 }

@@ -76,8 +76,10 @@ fn awaits_activation(
         .filter(|pod| pod.metadata.deletion_timestamp.is_none() && gate::is_owned_by(pod, set));
     let mut members = live.filter(|pod| pods::ran_on(pod).is_some()).filter_map(|pod| pods::member_of(pod));
     let member = members.find(|member| {
-        let is_active =
-            view.nodes.get(member.node.as_str()).is_none_or(|node| node.labels().contains_key(&key));
+        let is_active = member
+            .fixed_node()
+            .and_then(|name| view.nodes.get(name))
+            .is_none_or(|node| node.labels().contains_key(&key));
         !is_active && held != Some(member) && !excluded.contains(member)
     })?;
     Some(waits(format!(

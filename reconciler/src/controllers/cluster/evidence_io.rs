@@ -30,7 +30,7 @@ pub(super) async fn launch(
         }
     }
     let fresh = read::live(&shared.context.client, &namespace, &name).await?;
-    let Some(fresh) = fresh.filter(|it| Record::of(&it.raw).as_ref() == Some(&evidence.record)) else {
+    let Some(fresh) = fresh.filter(|it| Record::of(&it.cluster).as_ref() == Some(&evidence.record)) else {
         return Ok(());
     };
     let (mut parts, now) = (Parts::default(), Timestamp::now());

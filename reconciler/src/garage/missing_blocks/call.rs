@@ -7,7 +7,6 @@ use crate::garage::buckets::{with_id, with_parameter};
 
 /// One call. None of them changes anything.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Call {
     /// `GetClusterLayout`.
     Layout,

@@ -28,7 +28,6 @@ const AT_ONCE: usize = 4;
 /// The missing blocks of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Report {
     /// The number of nodes that should store each block.
     pub replication_factor: usize,
@@ -47,7 +46,6 @@ pub struct Report {
 /// A storage node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Node {
     /// Its identity.
     pub node_id: NodeId,
@@ -63,7 +61,6 @@ pub struct Node {
 /// A block that at least one node needs and cannot fetch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Block {
     /// Its hash, which is also the name of its file.
     pub hash: String,
@@ -103,7 +100,6 @@ impl Extent {
 /// An object or an upload that uses a missing block.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Object {
     /// The bucket's global aliases, or else its local ones. Empty if it has none, or if they could not be read.
     pub bucket_names: Vec<String>,

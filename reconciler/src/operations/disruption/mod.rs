@@ -30,8 +30,6 @@ pub(crate) use placement::shared_machine;
 pub use queues::QueueWatch;
 pub(crate) use queues::verified_at;
 
-pub use crate::compat::items::disruption::Step;
-pub use crate::compat::items::is_judged;
 use crate::observe::kubernetes::ready_condition;
 use crate::observe::{FailedReads, KubernetesView, evaluate};
 use crate::operations::proof::{Facts, Timings};

@@ -51,8 +51,7 @@ fn role(zone: &str) -> Role {
 /// Gives the node of `west` its role, and returns the report of that site.
 pub(crate) fn add_west(world: &mut World) -> SiteReport {
     world.layout.roles.insert(id(WEST), role("west"));
-    let mut west = SiteReport::default();
-    west.zones = ["west".to_owned()].into();
+    let mut west = SiteReport { zones: ["west".to_owned()].into(), ..SiteReport::default() };
     (west.id, west.name, west.zone) = ("uid".to_owned(), "objects/store".to_owned(), "west".to_owned());
     (west.role, west.nodes, west.caught_up) = (Some(SiteRole::Follower), [id(WEST)].into(), true);
     (west.layout_version, west.layout_digest) = (world.layout.version, reports::digest(&world.layout));

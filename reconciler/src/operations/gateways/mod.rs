@@ -65,8 +65,7 @@ pub(crate) fn dormant(view: &KubernetesView) -> Decision {
     if !is_declared(view) {
         return Decision::default();
     }
-    let mut record = Gateways::default();
-    record.dormant_generation = view.cluster.metadata.generation;
+    let record = Gateways { dormant_generation: view.cluster.metadata.generation, ..Gateways::default() };
     let why = "an earlier release ignored these gateways, so the operator runs them only after the next change of this GarageCluster's \
                spec. An upgrade must not change the layout";
     Decision {
@@ -128,12 +127,12 @@ pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
         );
     }
     let condition = report::condition(&gateways, findings, &plan.remarks);
-    let mut record = Gateways::default();
-    record.nodes = gateways
+    let nodes = gateways
         .iter()
         .map(|it| gateways::Gateway::new(it.name.clone(), it.pod_name.clone(), it.id, it.state, it.since))
         .collect();
-    (record.roles, record.rollout) = (roles.own, Some(restarts.record));
+    let record =
+        Gateways { nodes, roles: roles.own, rollout: Some(restarts.record), dormant_generation: None };
     let runs: Runs = gateways
         .iter()
         .filter_map(|it| it.process.as_ref())

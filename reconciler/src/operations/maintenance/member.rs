@@ -5,7 +5,6 @@ use serde_json::Value;
 
 pub use crate::backend::live::LiveObjects;
 use crate::backend::{self, SiteState};
-pub use crate::compat::member::{Pairs, absent, is_gone, left_alone, live, with_members};
 use crate::observe::Observation;
 use crate::operations::proof;
 use crate::site;
@@ -23,7 +22,7 @@ pub struct Input<'a> {
     /// The pools' settings.
     pub settings: &'a site::Settings,
     /// What this reconcile decided about the proof.
-    pub proof: &'a proof::Step,
+    pub proof: &'a proof::ProofDecision,
     /// What came of the step's [`ServiceStep::checks`](crate::operations::maintenance::ServiceStep::checks), when it is asked again.
     pub dry_run: Option<Result<(), String>>,
 }

@@ -25,12 +25,11 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use crate::act::Action;
 use crate::backend;
 pub(crate) use crate::backend::LiveObjects;
-pub use crate::compat::items::looked_at;
 use crate::observe::KubernetesView;
 use crate::site::members::disk_check::check_new_claims;
 use crate::site::runtime::disk_check;
 
-pub use crate::operations::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
+pub use crate::operations::maintenance::member::Input;
 use hold::Annotation;
 pub use keep::keep;
 pub(crate) use requests::is_new;

@@ -67,7 +67,6 @@ pub(crate) use turns::MAX_LAUNCHES;
 pub use workers::{REPAIRED_TABLES, Repair, Resync, Tables, Workers};
 
 use crate::act::Action;
-pub use crate::compat::items::proof::Step;
 use crate::observe::{FailedReads, GarageView};
 
 /// The proof's settings. The operator uses [`Settings::default`].

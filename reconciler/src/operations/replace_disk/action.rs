@@ -12,7 +12,6 @@ use crate::site_requests::{Api, Error};
 
 /// One change. Each follows from the objects, and can be repeated.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub enum Action {
     /// Give this PersistentVolume the reclaim policy `Retain`.
     Retain(String),

@@ -20,7 +20,6 @@ use crate::site_requests::{Error, ErrorKind, Site};
 
 /// What the operator reports and does.
 #[derive(Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Decision {
     /// `DiskReplaced`; `None` removes it.
     pub condition: Option<Condition<Reason>>,
@@ -32,7 +31,6 @@ pub struct Decision {
 
 /// The changes of one reconcile.
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Work {
     /// The annotations change.
     Write(Box<Plan>),

@@ -54,7 +54,6 @@ pub struct Consent {
 
 /// What happens next.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub enum Next {
     /// The operator or Kubernetes is working.
     Wait(String),
@@ -146,7 +145,7 @@ pub fn answer(question: Question, record: &Record, node: Option<&Node>) -> Strin
             .and_then(|it| it.last_transition_time.as_ref())
             .map_or(0, |it| it.0.as_second()),
         Question::Swapped => record.step_since.as_second(),
-        _ => {
+        Question::Unverified => {
             return record
                 .request
                 .clone()

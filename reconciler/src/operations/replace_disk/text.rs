@@ -11,7 +11,7 @@ pub const fn reason_of(question: Question) -> Reason {
     match question {
         Question::NodeIsOff => Reason::ConfirmNodeIsOff,
         Question::Swapped => Reason::ConfirmSwapped,
-        _ => Reason::ConfirmUnverified,
+        Question::Unverified => Reason::ConfirmUnverified,
     }
 }
 

@@ -24,7 +24,6 @@ use crate::site_requests::{Api, Error, Site};
 const WITHIN: i64 = 120;
 
 /// What a replacement will need.
-#[non_exhaustive]
 pub struct Trial<'a> {
     api: &'a Api,
     site: &'a Site,
@@ -39,7 +38,6 @@ pub struct Trial<'a> {
 
 /// How far the trial of the image is.
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Tried {
     /// It runs, or no Pod will be needed.
     Passed,

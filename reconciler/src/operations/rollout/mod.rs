@@ -19,7 +19,6 @@ use holdfast_crds::reports::conditions::{self, OldTokenReason, RolloutReason as 
 use holdfast_crds::reports::status::Time;
 
 use crate::act::{Action, Kind, Target};
-pub use crate::compat::items::rollout::Step;
 pub use restart::Restart;
 pub(crate) use snapshots::{Attempt, next_snapshot, snapshot_completed_at};
 pub use snapshots::{Copied, Pending, Space, Upgrade};

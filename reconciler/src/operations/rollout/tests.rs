@@ -36,7 +36,10 @@ fn at(second: i64) -> Time {
 
 fn member(index: u8) -> Member {
     Member {
-        pair: MemberName { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() },
+        pair: MemberName::Pool {
+            pool: "fast".parse().unwrap(),
+            node: format!("kn-{index}").parse().unwrap(),
+        },
         pod: Some(PodName { name: format!("pod-{index}"), uid: format!("old-{index}") }),
         is_current: true,
         runs: true,

@@ -216,6 +216,8 @@ impl Pool {
 pub(crate) struct OnClaims {
     /// Its name.
     pub(crate) member_name: MemberName,
+    /// The name of its GarageNode.
+    pub(crate) garage_node: String,
     /// The UID of its GarageNode.
     pub(crate) uid: String,
     /// The generation of its GarageNode.
@@ -273,7 +275,7 @@ pub(crate) struct GatewayPod {
 impl OnClaims {
     /// The name of its GarageNode and of its StatefulSet.
     pub(crate) fn name(&self) -> &str {
-        self.member_name.node.as_str()
+        &self.garage_node
     }
 
     /// The mount paths of its volumes.

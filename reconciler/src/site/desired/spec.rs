@@ -110,8 +110,7 @@ impl<'a> ClusterView<'a> {
     }
 
     pub(crate) fn status_layout_version(&self) -> Option<i64> {
-        let status = serde_json::to_value(self.cluster.status.as_ref()?).ok()?;
-        status["layoutVersion"].as_i64()
+        self.cluster.status.as_ref()?.layout_version
     }
 }
 

@@ -4,7 +4,6 @@ use holdfast_crds::ids::{MemberName, NodeId};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
-pub use crate::compat::member::has_a_past;
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
 use crate::site::{Incarnation, Input, Memory};

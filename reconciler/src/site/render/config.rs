@@ -5,7 +5,6 @@ use serde_json::{Map, Value, json};
 
 use super::labels;
 use crate::act::{Kind, Object};
-pub use crate::compat::items::PoolConfig;
 use crate::site::desired::model::Pool;
 
 /// The key in the object, and the file's name in the Pod.

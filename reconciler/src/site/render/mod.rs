@@ -7,5 +7,3 @@ pub mod garage_toml;
 pub mod labels;
 pub mod pod;
 pub mod services;
-
-pub use crate::compat::items::toml;

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
-use holdfast_crds::reports::conditions::{
-    Condition, ConditionType, MajorityReason, PoolsReason, QuorumReason, ReadyReason,
-};
+use holdfast_crds::reports::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
 use holdfast_crds::text::list;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
@@ -101,18 +99,16 @@ pub(crate) fn fill(
                     "some partitions have no write quorum: writes fail until enough members are back"
                         .to_owned(),
                 )
-                .written()
             } else if let Some(why) = majority::missing(input.observation).filter(|_| site.is_federated) {
                 Condition::yes(
-                    MajorityReason::NoMajority,
+                    QuorumReason::NoMajority,
                     format!("objects can be read and written, but {why}"),
                 )
-                .written()
             } else {
                 let message = "every partition has its write quorum".to_owned();
-                Condition::no(QuorumReason::AllPartitionsQuorate, message).written()
+                Condition::no(QuorumReason::AllPartitionsQuorate, message)
             };
-            part.conditions.push((ConditionType::QuorumAtRisk, condition));
+            part.conditions.push((ConditionType::QuorumAtRisk, condition.written()));
         }
         part.counters = counters(core, input, now);
     } else if has_layout {

@@ -16,8 +16,6 @@ use holdfast_crds::resources::spec::RefillSpeed;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::act::Action;
-#[allow(deprecated)]
-pub use crate::compat::items::is_refilling;
 use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, Role, evaluate};
 use crate::site::desired::model::Site;
 use crate::site::members::member::Roster;

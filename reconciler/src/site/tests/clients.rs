@@ -116,8 +116,10 @@ fn the_service_selects_members_that_serve_as_soon_as_they_are_known() {
 fn clients_leave_a_member_that_is_held_that_lost_its_role_or_reaches_nobody() {
     let mut site = Site::new();
     site.passes(3);
-    site.world.held =
-        Some(holdfast_crds::ids::MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() });
+    site.world.held = Some(holdfast_crds::ids::MemberName::Pool {
+        pool: "fast".parse().unwrap(),
+        node: "kn-1".parse().unwrap(),
+    });
     site.reconcile(|_| ());
     assert_eq!(site.sent_to(), PODS[1..]);
     site.world.held = None;

@@ -389,8 +389,10 @@ fn a_held_member_is_skipped_by_activation() {
     world.edit(Kind::Node, "kn-1", |n| {
         n["metadata"]["labels"].as_object_mut().unwrap().remove(label);
     });
-    world.held =
-        Some(holdfast_crds::ids::MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() });
+    world.held = Some(holdfast_crds::ids::MemberName::Pool {
+        pool: "fast".parse().unwrap(),
+        node: "kn-1".parse().unwrap(),
+    });
     world.settle();
     assert!(world.get(Kind::Node, "kn-1").unwrap()["metadata"]["labels"][label].is_null());
     shows(&world, PoolsReason::Stopping, &["fast/kn-1 is being taken out of service"]);

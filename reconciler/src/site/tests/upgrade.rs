@@ -303,29 +303,3 @@ fn a_version_that_was_recorded_by_mistake_can_be_reset() {
     assert_eq!(template_image(&world), OLD);
     assert_eq!(world.get(Kind::Pod, POD).unwrap()["spec"]["containers"][0]["image"], OLD);
 }
-
-#[test]
-#[allow(deprecated)]
-fn the_functions_of_earlier_releases_report_the_withheld_image_too() {
-    use crate::compat::pool::{self, Input, membership::Members, record, spec};
-
-    let mut world = site(&json!({}));
-    patch(&mut world, &json!({"spec": {"image": NEW}}));
-    let observation = world.observe();
-    let (view, memory) = (&observation.kubernetes, world.memory(&observation));
-    let input = Input {
-        observation: &observation,
-        memory: &memory,
-        held: None,
-        settings: &world.settings,
-        entropy: &[0; 32],
-    };
-    let mut site = spec::read(&spec::ClusterView::new(&view.cluster), &world.settings).unwrap();
-    let records = record::read_all(view).unwrap();
-    pool::keep(&mut site, view, &records, &mut Vec::new());
-    let members = Members::read(&site, &input, &records, &mut Vec::new());
-    assert_eq!(
-        pool::rolling::read(&site, &members, &observation, &[], &[]).upgrade.withheld.as_deref(),
-        Some(NEW)
-    );
-}

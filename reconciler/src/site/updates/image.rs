@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::Pod;
 
-pub use crate::compat::member::keep_images as keep;
 use crate::garage::Version;
 use crate::observe::KubernetesView;
 use crate::site::members::record::Record;

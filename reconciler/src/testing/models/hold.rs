@@ -8,7 +8,7 @@
 //! partition later than Kubernetes (80 s against 50 s); and a Pod on a Ready Node is force-deleted only while Garage
 //! still sees its process.
 
-use holdfast_crds::ids::{MemberName, MemberRef, NodeId};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::reports::conditions::OutOfServiceReason;
 use holdfast_crds::reports::status::{NodeLocalService, ServicePhase as Phase, Time};
 use rstest::rstest;
@@ -208,8 +208,8 @@ impl Hold {
             boot_id: Some(world.boot.to_string()),
             ..Machine::default()
         };
-        match self.member.typed() {
-            MemberRef::Pool { node, .. } => LiveState {
+        match &self.member {
+            MemberName::Pool { node, .. } => LiveState {
                 switch: Switch::Label(ActivationLabel {
                     node: node.clone(),
                     uid: "node".to_owned(),
@@ -221,10 +221,10 @@ impl Hold {
                 }),
                 machine,
             },
-            MemberRef::Claims { garage_node } => LiveState {
+            MemberName::Claims { garage_node } => LiveState {
                 switch: Switch::Replicas(Replicas {
                     namespace: "objects".to_owned(),
-                    name: garage_node.to_owned(),
+                    name: garage_node.to_string(),
                     uid: "set".to_owned(),
                     count: world.is_on.into(),
                 }),
@@ -239,7 +239,7 @@ impl Hold {
     }
 
     fn is_on_claims(&self) -> bool {
-        matches!(self.member.typed(), MemberRef::Claims { .. })
+        matches!(&self.member, MemberName::Claims { .. })
     }
 
     fn facts(&self, world: &World) -> HoldFacts {

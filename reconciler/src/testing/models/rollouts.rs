@@ -99,7 +99,7 @@ fn at(tick: i64) -> Time {
 }
 
 fn member_name(index: usize) -> MemberName {
-    MemberName { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() }
+    MemberName::Pool { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() }
 }
 
 fn uid(index: usize, pod: u8) -> String {

@@ -232,9 +232,10 @@ impl World {
             let on_claims = Some(crate::backend::live::OnClaims { stateful_set, machine });
             return LiveObjects { pair: member.clone(), node: Ok(node), pods: Ok(pods), on_claims };
         }
-        let node = self.map::<Node>(Kind::Node).remove(member.node.as_str());
+        let node_name = member.fixed_node().unwrap();
+        let node = self.map::<Node>(Kind::Node).remove(node_name);
         let pods = self.map::<Pod>(Kind::Pod).into_iter();
-        let pods = pods.filter(|(name, _)| name.ends_with(member.node.as_str()));
+        let pods = pods.filter(|(name, _)| name.ends_with(node_name));
         LiveObjects {
             pair: member.clone(),
             node: Ok(node.map(|node| Box::new(Node::clone(&node)))),

@@ -9,7 +9,7 @@ use std::process::Command;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::replace_disk::{Selection, Swap};
-use holdfast_reconciler::operations::replace_disk::backend::disk::{swap, text};
+use holdfast_reconciler::operations::replace_disk::backend::disk::swap;
 use holdfast_reconciler::operations::replace_disk::helper_pod::{self, Helper};
 use holdfast_reconciler::site_requests::ErrorKind;
 use serde_json::{Value, json};
@@ -131,7 +131,7 @@ const TASK: &str = "HOLDFAST_TEST_TASK";
 fn each(setup: &str, pool: &Value, new: New, on_system_disk: &[&str]) -> [Ran; 3] {
     let allowed: Vec<String> = on_system_disk.iter().map(ToString::to_string).collect();
     let printed =
-        |job: Option<&Helper>| text(&site_in("OutOfService", pool), "kn-2", new, &allowed, job).unwrap();
+        |job: Option<&Helper>| text(&site_in("OutOfService", pool), "kn-2", new, &[], &allowed, job).unwrap();
     let in_image = |image| in_a_job(setup, &printed(Some(&helper(image, &Value::Null))));
     [in_a_shell(setup, &printed(None)), in_image("busybox"), in_image("")]
 }
@@ -208,7 +208,7 @@ fn the_system_disk_is_allowed_only_for_the_directory_that_is_named() {
         ran.refused("No disk is mounted for /srv/data", &[]);
     }
     let site = site_in("OutOfService", &pool(META, DATA));
-    let failure = text(&site, "kn-2", New::All, &["/srv".to_owned()], None).unwrap_err();
+    let failure = text(&site, "kn-2", New::All, &[], &["/srv".to_owned()], None).unwrap_err();
     assert!(failure.kind == ErrorKind::Usage && failure.what.contains("/srv/meta, /srv/data"), "{failure:?}");
 }
 
@@ -249,14 +249,15 @@ fn a_path_is_text_to_the_shell_and_to_kubernetes() {
 fn a_path_with_nul_gets_no_script() {
     let site = site_in("OutOfService", &pool(META, "/srv/da\0ta"));
     for job in [None, Some(&Helper::default())] {
-        let failure = text(&site, "kn-2", New::All, &[], job).unwrap_err();
+        let failure = text(&site, "kn-2", New::All, &[], &[], job).unwrap_err();
         assert!(failure.what.contains(r#""/srv/da\0ta" contains a NUL"#), "{failure:?}");
     }
 }
 
 #[test]
 fn a_refusal_leaves_the_callers_shell_open_and_in_its_directory() {
-    let command = text(&site_in("OutOfService", &pool(META, DATA)), "kn-2", New::All, &[], None).unwrap();
+    let command =
+        text(&site_in("OutOfService", &pool(META, DATA)), "kn-2", New::All, &[], &[], None).unwrap();
     let setup = "disk /srv/meta; touch node/srv/meta/node_key";
     let ran = in_a_shell(setup, &format!("cd /var\n{command}echo \"$? in $PWD\"\n"));
     assert!(ran.ok && ran.console.ends_with("\n1 in /var\n"), "{ran:#?}");
@@ -265,7 +266,7 @@ fn a_refusal_leaves_the_callers_shell_open_and_in_its_directory() {
 #[test]
 fn the_command_changes_nothing_under_a_running_garage() {
     let command =
-        text(&site_in("OutOfService", &pool(META, DATA)), "kn-2", New::Database, &[], None).unwrap();
+        text(&site_in("OutOfService", &pool(META, DATA)), "kn-2", New::Database, &[], &[], None).unwrap();
     let garage_on = |directory: &str| {
         let setup = format!(
             r"disk /srv/meta; disk /srv/other; touch node/srv/meta/node_key node/srv/meta/db.sqlite
@@ -286,7 +287,7 @@ fn new_directories_belong_to_the_user_that_garage_runs_as() {
     let command = |template: Value| {
         let mut pool = pool(&paths[0], &paths[1]);
         pool["podTemplate"] = template;
-        text(&site_in("OutOfService", &pool), "kn-2", New::All, &paths, None).unwrap()
+        text(&site_in("OutOfService", &pool), "kn-2", New::All, &[], &paths, None).unwrap()
     };
     assert!(!command(json!({"securityContext": {"fsGroup": 7}})).contains("chown"));
     assert!(command(json!({"securityContext": {"runAsUser": 5, "fsGroup": 7}})).contains("chown 5:7 "));
@@ -309,7 +310,7 @@ fn new_directories_belong_to_the_user_that_garage_runs_as() {
 
 #[test]
 fn no_script_is_printed_for_a_member_that_may_run() {
-    let printed = |site: &Site, member| text(site, member, New::All, &[], None);
+    let printed = |site: &Site, member| text(site, member, New::All, &[], &[], None);
     let failure = printed(&site_in("Terminating", &pool(META, DATA)), "kn-2").unwrap_err();
     assert_eq!(
         (failure.kind, failure.what.contains("hold -n objects site-a fast/kn-2")),
@@ -326,7 +327,7 @@ fn no_script_is_printed_for_a_member_that_may_run() {
 fn the_job_has_a_deadline_and_goes_through_the_scheduler() {
     let site = site_in("OutOfService", &pool(META, DATA));
     let job: Value = serde_norway::from_str(
-        &text(&site, "kn-2", New::All, &[], Some(&helper("tools:1", &Value::Null))).unwrap(),
+        &text(&site, "kn-2", New::All, &[], &[], Some(&helper("tools:1", &Value::Null))).unwrap(),
     )
     .unwrap();
     assert_eq!(job["spec"]["activeDeadlineSeconds"], 300);
@@ -378,7 +379,7 @@ fn the_script_and_the_job_refuse_a_used_data_disk() {
 #[test]
 fn a_data_disk_that_is_named_stays() {
     let site = site_in("OutOfService", &pool(META, DATA));
-    let script = |keep: &str| text_keeping(&site, "kn-2", New::All, &[keep.to_owned()], &[], None);
+    let script = |keep: &str| text(&site, "kn-2", New::All, &[keep.to_owned()], &[], None);
     for keep in ["data", "/srv/data/"] {
         in_a_shell(
             "disk /srv/meta; disk /srv/data; touch node/srv/data/garage-marker",

@@ -11,7 +11,7 @@ pub const fn given(consent: &mut Consent, question: Question) -> &mut bool {
     match question {
         Question::NodeIsOff => &mut consent.node_is_off,
         Question::Swapped => &mut consent.swapped,
-        _ => &mut consent.unverified,
+        Question::Unverified => &mut consent.unverified,
     }
 }
 

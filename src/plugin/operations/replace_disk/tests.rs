@@ -245,7 +245,7 @@ fn the_estimate_follows_the_evidence_and_the_current_number_of_blocks() {
         redundancy["nodes"] = json!([{"nodeId": id, "observed": true, "resyncQueueLength": queue}]);
         redundancy["databases"] = json!([{"nodeId": id, "latest": {"blocks": blocks}}]);
         let (record, mut site) = (world.plan("").unwrap(), world.site());
-        site.catch_up = catch_up;
+        site.cluster.spec.catch_up = Some(catch_up);
         let whole = estimate::seconds_left(&site, &record, at(0)) / 60;
         site.cluster.status.as_mut().unwrap().redundancy.as_mut().unwrap().verification =
             serde_json::from_value(json!({"phase": "SyncingMetadata", "startedAt": at(0)})).unwrap();

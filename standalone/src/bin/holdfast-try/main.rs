@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use holdfast_alone::access::Flags;
-use holdfast_alone::{cli, may_stop, replace, status, verify};
 use holdfast_reconciler::operations::proof::Timings;
+use holdfast_standalone::access::Flags;
+use holdfast_standalone::{cli, may_stop, replace, status, verify};
 use holdfast_terminal::screen::Screen;
 use holdfast_terminal::style::{Style, span};
 
@@ -163,6 +163,7 @@ async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
         keep_waiting: false,
         accept_metadata_loss: None,
         ignore_operator_tags: false,
+        waits: cli::Waits::default(),
         output: None,
     };
     let mut screen = Screen::new();
@@ -185,6 +186,7 @@ async fn replace_node(address: String, flags: Flags, timings: &Timings) -> Resul
         accept_metadata_loss: None,
         node_token_file: None,
         ignore_operator_tags: false,
+        waits: cli::Waits::default(),
     };
     let mut screen = Screen::new();
     let ended = Box::pin(replace::run(&args, timings, variable, &mut screen, std::future::pending())).await;

@@ -16,7 +16,8 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
     let settings = crate::site::Settings::default();
     let observation = world.observe();
     let site = spec::read(&spec::ClusterView::new(&observation.kubernetes.cluster), &settings).unwrap();
-    let member = |node: &str| MemberName { pool: site.pools[0].name.clone(), node: node.parse().unwrap() };
+    let member =
+        |node: &str| MemberName::Pool { pool: site.pools[0].name.clone(), node: node.parse().unwrap() };
     let claim = site.id.host_path_claim_annotation(&site.pools[0].name);
     for node in &nodes[..2] {
         world.edit(Kind::Node, node, |node| node["metadata"]["annotations"] = json!({(&claim): "{"}));

@@ -11,7 +11,6 @@ mod round;
 use std::collections::BTreeSet;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::reports::conditions::{self, EvidenceReason};
 use holdfast_crds::reports::disruption::{Disruption, DisruptionPhase as Phase};
 use holdfast_crds::reports::status::Time;
 
@@ -151,15 +150,6 @@ pub(crate) fn step(
     }
     decision.condition = history.report(verdict, facts, timers, &decision.condition);
     (decision, outcome)
-}
-
-/// `DisruptionAllowed` as it is written. A stop that is allowed while the nodes are catching up has a reason of its own, which the
-/// released enum cannot take.
-pub(crate) fn published(condition: Condition) -> conditions::Condition {
-    if condition.is_true() && condition.reason == Reason::CatchingUp {
-        return conditions::Condition::yes(EvidenceReason::QuorumIntact, condition.message).written();
-    }
-    condition.written()
 }
 
 /// Whether this observation can count as evidence.
@@ -325,7 +315,7 @@ impl History {
                      a disk based on this condition, because recent blocks may still lack a copy",
                     facts.storage.len()
                 );
-                return Condition::yes(Reason::CatchingUp, message);
+                return Condition::yes(Reason::QuorumIntact, message);
             }
             Err(Lack::Pending(what)) => format!("{who}: {what}"),
             Err(Lack::Missing(why))

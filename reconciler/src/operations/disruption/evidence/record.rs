@@ -5,9 +5,8 @@ use std::ops::Not;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::status::Time;
-use holdfast_crds::resources::spec::CatchUp;
+use holdfast_crds::resources::v1beta2::{CatchUp, GarageCluster};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::operations::disruption::QueueWatch;
 
@@ -24,9 +23,10 @@ pub(crate) struct Record {
 
 impl Record {
     /// The stored record; `None` unless the spec asks for evidence. One of another release counts as empty, so the timers apply.
-    pub(crate) fn of(cluster: &Value) -> Option<Self> {
-        (CatchUp::of(cluster) == CatchUp::Evidence)
-            .then(|| Self::deserialize(&cluster["status"][CatchUp::FIELD]).unwrap_or_default())
+    pub(crate) fn of(cluster: &GarageCluster) -> Option<Self> {
+        let stored = cluster.status.as_ref().and_then(|status| status.catch_up.as_ref());
+        (cluster.spec.catch_up == Some(CatchUp::Evidence))
+            .then(|| stored.and_then(|record| Self::deserialize(record).ok()).unwrap_or_default())
     }
 
     /// The record after every node has accepted the launch of its round.

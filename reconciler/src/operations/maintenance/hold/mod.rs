@@ -13,7 +13,6 @@ use holdfast_crds::reports::status::{NodeLocalService, ServiceOperation, Service
 
 use crate::act::{Action, Kind, Target};
 use crate::backend::Switch;
-pub use crate::compat::hold_inputs::{Facts, Judged, NodeFacts, PairPod, Request, no_node, step};
 use crate::operations::maintenance::Check;
 
 mod cordon;

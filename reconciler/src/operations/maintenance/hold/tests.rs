@@ -15,7 +15,7 @@ fn at(second: i64) -> Time {
 }
 
 fn member_name() -> MemberName {
-    MemberName { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
+    MemberName::Pool { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
 }
 
 /// A whole site of three, the hold asked for, nothing done yet.
@@ -48,7 +48,7 @@ fn whole() -> HoldFacts {
         shared_with: None,
         state: Ok(LiveState {
             switch: Switch::Label(ActivationLabel {
-                node: member_name().node,
+                node: "kn-3".parse().unwrap(),
                 uid: "node-uid".to_owned(),
                 resource_version: "7".to_owned(),
                 has_labels: true,

@@ -24,7 +24,6 @@ use holdfast_crds::reports::status::{
 
 use crate::act::{Action, Peer};
 pub use crate::backend::{Pins, Write};
-pub use crate::compat::hold_inputs::Judged;
 use crate::controller_runtime::requeue::{ACTIVE, AT_ONCE};
 use crate::observe::{GarageView, Role};
 use crate::operations::maintenance::Check;

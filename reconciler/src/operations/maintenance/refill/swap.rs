@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Facts, NewProcess, Successor, Waits, apply, begin, preconditions};
 use crate::act::Action;
-pub use crate::compat::items::swap::Step;
 use crate::observe::{GarageView, Role};
 
 /// One observation.

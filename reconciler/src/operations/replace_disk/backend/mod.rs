@@ -3,7 +3,7 @@
 pub mod claims;
 pub mod disk;
 
-use holdfast_crds::ids::MemberRef;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_IMAGE;
 use holdfast_crds::operations::replace_disk::{Record, Step, Swap, VolumeOfClaim};
 use holdfast_crds::reports::status::Time;
@@ -21,7 +21,6 @@ use crate::site_requests::{Api, Error, Site};
 
 /// The state of a member's disks.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Disks {
     /// H30: whether the member is stopped well enough to replace them.
     pub stopped: Result<(), String>,
@@ -71,7 +70,6 @@ impl Default for Disks {
 
 /// What the plan says about the disks.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Preview {
     /// The old disks.
     pub old: Vec<String>,
@@ -113,11 +111,11 @@ pub fn image<'a>(site: &'a Site, record: &'a Record) -> &'a str {
 impl Objects {
     /// Reads those of the member of a replacement.
     pub async fn read(api: &Api, site: &Site, record: &Record) -> Result<Self, Error> {
-        Ok(match record.member.typed() {
-            MemberRef::Pool { .. } => Self::Pool(Box::new(
+        Ok(match &record.member {
+            MemberName::Pool { .. } => Self::Pool(Box::new(
                 Box::pin(disk::helper(api, site, &record.member, image(site, record))).await?,
             )),
-            MemberRef::Claims { .. } => {
+            MemberName::Claims { .. } => {
                 let mut member = Box::pin(Member::read(api, site, &record.member)).await?;
                 for name in record.old_volumes.values().filter(|_| record.step == Step::Cancel) {
                     member.old.extend(Box::pin(api.volume(name)).await?);

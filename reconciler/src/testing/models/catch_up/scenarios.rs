@@ -232,8 +232,10 @@ fn a_new_identity_has_the_skipped_tables_unless_their_sync_has_failed() {
 
 #[test]
 fn every_record_is_read_back_and_one_of_another_release_counts_as_empty() {
-    let read =
-        |mode: &str, record| Record::of(&json!({"spec": {"catchUp": mode}, "status": {"catchUp": record}}));
+    let read = |mode: &str, record| {
+        let cluster = json!({"metadata": {}, "spec": {"catchUp": mode}, "status": {"catchUp": record}});
+        Record::of(&holdfast_crds::resources::parse::cluster(&cluster).unwrap())
+    };
     let mut world = World::after(Fault::VanishedPod(Kind::KeyDeletion));
     world.until(|it| {
         assert_eq!(read("Evidence", json!(it.status().evidence)).as_ref(), Some(&it.status().evidence));

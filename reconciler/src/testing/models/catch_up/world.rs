@@ -200,7 +200,7 @@ impl World {
         let by_timers = disruption::step(&input, status.timers.as_ref());
         let (decision, outcome) =
             evidence::step(&input, &signals, status.disruption.as_ref(), status.evidence);
-        let (is_allowed, condition) = (decision.is_allowed(), evidence::published(decision.condition));
+        let (is_allowed, condition) = (decision.is_allowed(), decision.condition.written());
         self.expect(STOP, !outcome.has_keys || self.garage.knows_the_keys());
         if by_timers.is_allowed() {
             assert!(is_allowed, "the evidence is slower than the timers: {condition:?}");

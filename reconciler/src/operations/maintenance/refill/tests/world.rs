@@ -24,7 +24,7 @@ pub fn at(second: i64) -> Time {
 }
 
 pub fn member_name() -> MemberName {
-    MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
+    MemberName::Pool { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
 }
 
 pub fn request() -> ReplaceRequest {

@@ -17,7 +17,6 @@ use crate::site_requests::{Api, Error, Site};
 
 /// A member on claims, as the API server has it now.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Member {
     /// Its name.
     pub name: MemberName,

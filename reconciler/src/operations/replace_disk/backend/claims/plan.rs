@@ -129,7 +129,6 @@ pub enum ClaimAction {
 
 /// A claim and what belongs to it, as they were read.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Found {
     /// The claim.
     pub claim: Option<PersistentVolumeClaim>,

@@ -1,6 +1,6 @@
 //! H21: the Pod that prepares the directories of a pool member.
 
-use holdfast_crds::ids::MemberName;
+use holdfast_crds::ids::{KubernetesNodeName, PoolName};
 use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Value, json};
 
@@ -17,7 +17,12 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The hold can end at any time after this is printed, so the Pod goes through the scheduler, which enforces a required
 /// anti-affinity in both directions: it places this Pod only while Garage's is not on the Node, and Garage's only after this one has
 /// ended.
-pub fn spec(cluster: &ClusterId, member: &MemberName, work: &Work, helper: &Helper) -> Value {
+pub fn spec(
+    cluster: &ClusterId,
+    (pool, node): (&PoolName, &KubernetesNodeName),
+    work: &Work,
+    helper: &Helper,
+) -> Value {
     let mut mounts = vec![json!({"name": "node", "mountPath": NODE_ROOT, "readOnly": true})];
     let mut volumes = vec![json!({"name": "node", "hostPath": {"path": "/", "type": "Directory"}})];
     for (n, (directory, is_new)) in work.directories().enumerate() {
@@ -28,16 +33,16 @@ pub fn spec(cluster: &ClusterId, member: &MemberName, work: &Work, helper: &Help
         volumes.push(json!({"name": name, "hostPath": {"path": directory.path, "type": kind}}));
     }
     let held_node = json!({
-        "matchFields": [{"key": "metadata.name", "operator": "In", "values": [member.node.as_str()]}],
+        "matchFields": [{"key": "metadata.name", "operator": "In", "values": [node.as_str()]}],
         "matchExpressions": [
-            {"key": cluster.activation_label(&member.pool), "operator": "DoesNotExist"},
+            {"key": cluster.activation_label(pool), "operator": "DoesNotExist"},
             // The scheduler ignores an anti-affinity on a Node that lacks its topology key.
             {"key": HOSTNAME, "operator": "Exists"},
         ],
     });
     let garage = json!({
         "topologyKey": HOSTNAME,
-        "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: member.pool.as_str()}},
+        "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: pool.as_str()}},
     });
     let mut spec = helper.as_root();
     spec["affinity"] = json!({

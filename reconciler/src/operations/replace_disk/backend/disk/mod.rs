@@ -5,7 +5,7 @@ mod job;
 pub mod swap;
 mod work;
 
-use holdfast_crds::ids::{MemberName, Quoted};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName, PoolName, Quoted};
 use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
 use holdfast_crds::operations::replace_disk::METADATA;
 use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
@@ -39,25 +39,14 @@ pub enum New {
 /// What the Pods on the disks of a pool member are derived from. Without its DaemonSet, they have no settings to take.
 pub async fn helper(api: &Api, site: &Site, member: &MemberName, image: &str) -> Result<Helper, Error> {
     let workload: Option<DaemonSet> =
-        api.get(&names::daemon_set_name(&site.cluster.name_any(), &member.pool)).await?;
+        api.get(&names::daemon_set_name(&site.cluster.name_any(), pool_and_node(member)?.0)).await?;
     let template = workload.and_then(|set| set.spec?.template.spec).unwrap_or_default();
     Ok(Helper { template, image: image.to_owned() })
 }
 
 /// The command, or the manifest of a Job that does the same. `on_system_disk` lists the directories that need no disk of
-/// their own.
+/// their own. If only some data disks are new, `keep` has the name or the directory of each other one.
 pub fn text(
-    site: &Site,
-    member: &str,
-    new: New,
-    on_system_disk: &[String],
-    job: Option<&Helper>,
-) -> Result<String, Error> {
-    text_keeping(site, member, new, &[], on_system_disk, job)
-}
-
-/// The same if only some data disks are new. `keep` has the name or the directory of each other one.
-pub fn text_keeping(
     site: &Site,
     member: &str,
     new: New,
@@ -71,7 +60,10 @@ pub fn text_keeping(
     let work = Work { staying, ..Work::new(pool, &layout, new, on_system_disk) };
     check_directories(&work, &member_name, on_system_disk)?;
     let Some(helper) = job else { return Ok(work.command()) };
-    Ok(to_yaml(&helper_pod::spec::job(site.namespace(), &job::spec(&id(site)?, &member_name, &work, helper))))
+    Ok(to_yaml(&helper_pod::spec::job(
+        site.namespace(),
+        &job::spec(&id(site)?, pool_and_node(&member_name)?, &work, helper),
+    )))
 }
 
 /// The directories of the data disks that `--keep` names. `disks` has the name and the directory of each disk.
@@ -102,7 +94,7 @@ fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]
         return Err(Error::usage(format!(
             "--allow-system-disk {} is not a directory of pool {}; its directories are {}",
             Quoted(unknown),
-            member.pool,
+            pool_and_node(member)?.0,
             paths.join(", ")
         )));
     }
@@ -124,7 +116,17 @@ fn beside_no_garage(site: &Site, member: &MemberName, helper: &Helper) -> Result
     };
     let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
     disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
-    Ok((job::spec(&id(site)?, member, &Work::new(pool, &layout, New::Database, &[]), helper), disks))
+    Ok((
+        job::spec(&id(site)?, pool_and_node(member)?, &Work::new(pool, &layout, New::Database, &[]), helper),
+        disks,
+    ))
+}
+
+fn pool_and_node(member: &MemberName) -> Result<(&PoolName, &KubernetesNodeName), Error> {
+    match member {
+        MemberName::Pool { pool, node } => Ok((pool, node)),
+        MemberName::Claims { .. } => Err(Error::failed(format!("{member} is not a member of a pool"))),
+    }
 }
 
 fn id(site: &Site) -> Result<ClusterId, Error> {
@@ -137,9 +139,10 @@ fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalP
 }
 
 fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
-    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == member.pool);
+    let (name, _) = pool_and_node(member)?;
+    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == *name);
     pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
-        .ok_or_else(|| Error::failed(format!("{} declares no disks for pool {}", site.name(), member.pool)))
+        .ok_or_else(|| Error::failed(format!("{} declares no disks for pool {name}", site.name())))
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.

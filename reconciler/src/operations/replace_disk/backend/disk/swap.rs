@@ -7,7 +7,7 @@ use holdfast_crds::text::shell::quote;
 use serde_json::{Value, json};
 
 use super::work::Work;
-use super::{New, check_directories, declared_disks, id, is_out, job};
+use super::{New, check_directories, declared_disks, id, is_out, job, pool_and_node};
 use crate::operations::replace_disk::backend::{Disks, Preview};
 use crate::operations::replace_disk::helper_pod;
 use crate::operations::replace_disk::helper_pod::Helper;
@@ -48,7 +48,7 @@ pub(crate) fn preview(site: &Site, swap: &Swap<'_>) -> Result<Preview, Error> {
     if let Some(successor) = swap.successor().filter(|successor| site.record_of(successor).is_some()) {
         let what = format!(
             "the pool already selects Node {}, so no Pod can check or prepare its disks",
-            successor.node
+            pool_and_node(&successor)?.1
         );
         if !site.machines.runs(&successor) {
             let what = format!(
@@ -64,7 +64,7 @@ pub(crate) fn preview(site: &Site, swap: &Swap<'_>) -> Result<Preview, Error> {
 
 pub(crate) fn disks(site: &Site, swap: &Swap<'_>, machine: Machine) -> Result<Disks, Error> {
     let (pool, layout) = declared_disks(site, swap.member)?;
-    let node = &swap.member.node;
+    let (_, node) = pool_and_node(swap.member)?;
     let mut disks = Disks {
         stopped: is_out(site, swap.member).map_err(|failure| failure.what),
         directories: selected(pool, &layout, swap.new),
@@ -82,9 +82,10 @@ pub(crate) fn disks(site: &Site, swap: &Swap<'_>, machine: Machine) -> Result<Di
         return Ok(disks);
     };
     let is_selected = site.record_of(&successor).is_some();
+    let (_, new_node) = pool_and_node(&successor)?;
     // In this order, the new Node cannot join as an additional member.
     disks.before_release = if machine == Machine::Deleted {
-        (!is_selected).then(|| how_to_select(pool, successor.node.as_str()))
+        (!is_selected).then(|| how_to_select(pool, new_node.as_str()))
     } else {
         Some(format!("Power off the old machine, and then run `kubectl delete node {node}`"))
     };
@@ -112,7 +113,7 @@ pub fn check(site: &Site, swap: &Swap<'_>, helper: &Helper) -> Result<Value, Err
     let all = directories(pool, &layout).into_iter();
     work.staying = all.filter(|(name, _)| !swap.new.includes(name)).map(|(_, path)| path).collect();
     let member = swap.successor().unwrap_or_else(|| swap.member.clone());
-    let mut spec = job::spec(&id(site)?, &member, &work, helper);
+    let mut spec = job::spec(&id(site)?, pool_and_node(&member)?, &work, helper);
     // Garage's Pod stays off the Node until this one has ended.
     spec["activeDeadlineSeconds"] = json!(helper_pod::DEADLINE_SECONDS);
     Ok(spec)
