@@ -10,5 +10,6 @@ pub mod operations;
 pub mod reports;
 pub mod resources;
 pub mod storage;
+pub mod stored;
 pub mod text;
 pub mod validate;

@@ -7,3 +7,4 @@ mod crd;
 mod lists;
 mod names;
 mod reference;
+mod releases;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::operations::content::{self, ContentProof};
@@ -21,6 +21,7 @@ use crate::reports::running::RunningConfig;
 use crate::reports::status::{NodeLocalService, Redundancy, SpentRequests, Time};
 use crate::resources::schema;
 use crate::storage::claims::GroupMember;
+use crate::stored::Inherited;
 use crate::text::units::Quantity;
 
 /// N164: the `observedGeneration` that the API server gives to a GarageCluster or GarageNode without a status.
@@ -29,7 +30,9 @@ pub(crate) const UNSEEN: i64 = -1;
 /// The observed state of a GarageCluster. It is the same in both versions.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
+// With `remote`, serde derives plain functions, which the implementations below wrap.
+#[serde(remote = "Self", rename_all = "camelCase")]
+#[schemars(rename = "GarageClusterStatus")]
 pub struct GarageClusterStatus {
     /// `Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.
     pub phase: Option<String>,
@@ -158,6 +161,23 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// What the migration has recognized in the other fields. It is never stored.
+    #[serde(skip)]
+    pub inherited: Inherited,
+}
+
+/// Runs the migration, so that no reader of a GarageCluster can miss it.
+impl<'de> Deserialize<'de> for GarageClusterStatus {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let status = Self::deserialize(deserializer)?;
+        Ok(Self { inherited: Inherited::read(&status), ..status })
+    }
+}
+
+impl Serialize for GarageClusterStatus {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
 }
 
 /// `status.buildInfo`.

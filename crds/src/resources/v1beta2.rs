@@ -389,19 +389,14 @@ impl GarageCluster {
         self.status.as_ref()?.content_proof.as_ref()
     }
 
-    /// The identities that a completed replacement has retired. Earlier releases listed only those whose role went to another Node, and
-    /// kept the last of the others in `completedReplacement`.
+    /// The identities that a completed replacement has retired.
     pub fn replaced_identities(&self) -> Vec<NodeId> {
         let spent = self.status.as_ref().and_then(|status| status.spent_requests.as_ref());
         let mut all = spent.map(|spent| spent.replaced_identities.clone()).unwrap_or_default();
         let on_record = self.service().filter(|maintenance| maintenance.phase == ServicePhase::Completed);
         let on_record = on_record.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
-        let last = spent.and_then(|spent| spent.completed_replacement.as_ref()?.parse().ok());
-        for id in last
-            .map(|last: crate::operations::requests::ReplaceRequest| last.old_node_id)
-            .into_iter()
-            .chain(on_record)
-        {
+        let last = self.status.as_ref().and_then(|status| status.inherited.last_replaced_identity());
+        for id in last.into_iter().chain(on_record) {
             if !all.contains(&id) {
                 all.push(id);
             }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use holdfast_crds::names::h16;
 use holdfast_crds::operations::rollout::MemberRollout;
-use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::spec::CatchUp;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde_json::Value;
@@ -56,15 +55,9 @@ pub(crate) fn keep_dormant(stored: &Value, mut cluster: Arc<GarageCluster>) -> A
     if recorded(&cluster).is_none_or(|(generation, _)| Some(generation) == current) {
         return cluster;
     }
-    let edited = Some(LastEdit::of(stored, &cluster).generation);
+    let edit = LastEdit::of(stored, &cluster);
     if let Some(status) = &mut Arc::make_mut(&mut cluster).status {
-        let gateways = status.gateways.iter_mut().map(|it| &mut it.dormant_generation);
-        let fields = (status.conditions.iter_mut())
-            .filter(|it| it.type_ == ConditionType::UnsupportedFields.as_str())
-            .map(|it| &mut it.observed_generation);
-        for generation in gateways.chain(fields).filter(|it| **it >= edited) {
-            *generation = current;
-        }
+        status.inherited.keep_dormant(edit.generation, edit.current);
     }
     cluster
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::operations::operation::{Kind, Start, Stored};
 use holdfast_crds::operations::rollout::{MemberRollout, RenewedMember};
-use holdfast_crds::reports::conditions::{ConditionType, RolloutReason};
+use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
@@ -114,8 +114,7 @@ fn step(
         copies: &input.snapshots,
     };
     let existing = has_existing_claims(input.view());
-    let previous =
-        stored(cluster).map(|record| leave_to_rebuild(after_upgrade(record, cluster, existing), cluster));
+    let previous = cluster.rollout_after_upgrade(existing).map(|record| leave_to_rebuild(record, cluster));
     let previous = previous.map(|record| LastEdit::of(input.stored, input.cluster()).settle(record));
     let mut step = rollout::step(&facts, previous.as_ref());
     // X9: its restart of all members must not bring another Garage version.
@@ -161,23 +160,6 @@ pub(crate) fn old_token_reason(cluster: &GarageCluster) -> Option<&str> {
     Some(cluster.status.as_ref()?.condition(ConditionType::OldTokenAccepted.as_str())?.reason.as_str())
 }
 
-/// A change that an earlier release refused to roll out is treated as settled, because an upgrade of the operator must not restart
-/// members. One that wrote no `runningConfig` refused a configuration in a Secret, and one that wrote no `groupMembers` refused every
-/// change beside an `existingClaim`.
-fn after_upgrade(
-    record: &MemberRollout,
-    cluster: &GarageCluster,
-    has_existing_claims: bool,
-) -> MemberRollout {
-    let status = cluster.status.as_ref().filter(|status| {
-        status.running_config.is_none() || has_existing_claims && status.group_members.is_empty()
-    });
-    let condition = status.and_then(|status| status.condition(ConditionType::StorageRolloutReady.as_str()));
-    let was_refused = condition.is_some_and(|condition| condition.reason == RolloutReason::Refused.as_str());
-    let settled_generation = if was_refused { record.observed_generation } else { record.settled_generation };
-    MemberRollout { settled_generation, ..record.clone() }
-}
-
 /// U8: a rebuild gives each member a new Pod, so the edit that changes the engine starts no rollout, also not during a pause.
 fn leave_to_rebuild(mut record: MemberRollout, cluster: &GarageCluster) -> MemberRollout {
     if let Some(rebuild) = cluster.member_rebuild().filter(|_| cluster.other_engine().is_some()) {
@@ -189,29 +171,9 @@ fn leave_to_rebuild(mut record: MemberRollout, cluster: &GarageCluster) -> Membe
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_change_that_an_earlier_release_refused_is_not_rolled_out_by_the_upgrade() {
-        let settled = |reason: &str, running: Value, has_existing_claims: bool| {
-            let condition = json!({"type": "StorageRolloutReady", "status": "False", "reason": reason, "message": "",
-                "lastTransitionTime": "2026-01-01T00:00:00Z"});
-            let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
-                "spec": {}, "status": {"conditions": [condition], "runningConfig": running}});
-            let record =
-                MemberRollout { settled_generation: 4, observed_generation: 5, ..MemberRollout::default() };
-            after_upgrade(&record, &serde_json::from_value(cluster).unwrap(), has_existing_claims)
-                .settled_generation
-        };
-        let running =
-            json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});
-        assert_eq!(settled("Refused", Value::Null, false), 5);
-        assert_eq!(settled("RollingOut", Value::Null, false), 4);
-        assert_eq!(settled("Refused", running.clone(), false), 4);
-        assert_eq!(settled("Refused", running, true), 5);
-    }
 
     #[test]
     fn the_edit_of_a_rebuild_starts_no_rollout_while_a_member_has_the_old_engine() {

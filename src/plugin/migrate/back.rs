@@ -11,6 +11,7 @@ use holdfast_crds::operations::operation::Stored;
 use holdfast_crds::operations::requests::RequestKind;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::resources::parse;
+use holdfast_crds::stored::listed_credential_sources;
 use serde_json::{Value, json};
 
 use super::checks::{self, Findings};
@@ -241,10 +242,9 @@ fn complete_records(inventory: &Inventory, tools: &Tools) -> Option<Instruction>
         if let Some((copy, revision)) = copy.zip(annotation(cluster, STATIC_CREDENTIALS_REVISION)) {
             annotate("secret", copy, STATIC_CREDENTIALS_REVISION, revision);
         }
-        if let Some(list) = annotation(cluster, STATIC_CREDENTIALS_SOURCES).filter(|it| !it.starts_with('{'))
+        if let Some(sources) =
+            annotation(cluster, STATIC_CREDENTIALS_SOURCES).and_then(listed_credential_sources)
         {
-            let sources: BTreeMap<&str, &str> =
-                list.split(',').filter_map(|entry| entry.split_once('=')).collect();
             annotate("garagecluster", cluster, STATIC_CREDENTIALS_SOURCES, &json!(sources).to_string());
         }
     }

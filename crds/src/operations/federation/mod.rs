@@ -11,7 +11,6 @@ use crate::names::annotation::cluster::{LOST_NODES, REQUEST_TURN, SKIP_SITE, UNM
 use crate::names::h16;
 use crate::operations::rebuild;
 use crate::operations::requests::InvalidRequest;
-use crate::reports::conditions::ConditionType;
 use crate::reports::status::Time;
 use crate::resources::node::GarageNode;
 use crate::resources::schema;
@@ -255,10 +254,6 @@ pub fn skipped_sites(value: &str) -> Result<BTreeSet<String>, InvalidRequest> {
     words(value).map(read).collect()
 }
 
-/// What `UnsupportedFields` says while the fields that an earlier release ignored stay without effect.
-pub const DORMANT: &str =
-    "an earlier release ignored publicEndpoint, network.rpcPublicAddr and external GarageNodes";
-
 impl GarageNode {
     /// Whether it declares a storage node of another site, and is not being deleted.
     pub fn is_external_storage(&self) -> bool {
@@ -292,36 +287,6 @@ impl GarageCluster {
     /// The codes in `skip-site`.
     pub fn skipped_sites(&self) -> Result<BTreeSet<String>, InvalidRequest> {
         skipped_sites(self.annotation(SKIP_SITE).unwrap_or_default())
-    }
-
-    /// [`Self::is_federation_dormant`] for the addresses, which do not depend on a GarageNode.
-    pub fn has_dormant_federation_fields(&self) -> bool {
-        self.is_federation_dormant([])
-    }
-
-    /// F20: whether the spec is still the one for which an earlier release ignored an address, or an external one of these
-    /// GarageNodes. Applying them could change the layout, which an upgrade must not do.
-    pub fn is_federation_dormant<'n>(&self, nodes: impl IntoIterator<Item = &'n GarageNode>) -> bool {
-        const SIGNS: [&str; 4] = [
-            DORMANT,
-            "members do not advertise this address",
-            "creates no RPC Service",
-            "does not connect this node or assign its role",
-        ];
-        let condition =
-            self.status.as_ref().and_then(|it| it.condition(ConditionType::UnsupportedFields.as_str()));
-        let is_reported = condition.is_some_and(|it| {
-            it.observed_generation == self.metadata.generation
-                && SIGNS.iter().any(|sign| it.message.contains(sign))
-        });
-        // The releases that ran only pools wrote neither `UnsupportedFields` nor `runsClaimMembers`.
-        let has_only_run_pools = !self.spec.node_local_pools().is_empty()
-            && (self.status.as_ref())
-                .is_some_and(|it| it.runs_claim_members.is_none() && it.layout_version > Some(0));
-        is_reported
-            || has_only_run_pools
-                && self.spec.site_role() == Some(SiteRole::Writer)
-                && nodes.into_iter().any(GarageNode::is_external_storage)
     }
 }
 

@@ -5,7 +5,6 @@ use serde_json::Value;
 
 use crate::ids::NodeId;
 use crate::operations::rollout::MemberRollout;
-use crate::reports::conditions::ConditionType;
 use crate::reports::status::Time;
 use crate::resources::node::{Backing, GarageNode};
 use crate::resources::spec::LayoutPolicy;
@@ -151,24 +150,6 @@ impl GarageCluster {
     /// Whether the operator runs gateways for the storage in `spec.connectTo`.
     pub fn runs_edge_gateways(&self) -> bool {
         self.spec.has_remote_storage() && self.spec.gateway.is_some() && !self.has_dormant_gateways()
-    }
-
-    /// E12: whether the spec is still one whose gateways an earlier release has ignored. Starting them would change the layout, which
-    /// an upgrade must not do.
-    pub fn has_dormant_gateways(&self) -> bool {
-        let (Some(status), generation) = (&self.status, self.metadata.generation) else { return false };
-        if let Some(record) = &status.gateways {
-            return record.dormant_generation.is_some() && record.dormant_generation == generation;
-        }
-        let says = |kind: ConditionType, words: &str| {
-            status
-                .condition(kind.as_str())
-                .is_some_and(|it| it.observed_generation == generation && it.message.contains(words))
-        };
-        says(ConditionType::UnsupportedFields, "does not create, update or reconnect")
-            || says(ConditionType::NodeLocalPoolsReady, "the gateway tier (spec.gateway)")
-            // The releases that ran only pools did not name hand-written gateways.
-            || status.member_rollout.is_some() && status.runs_claim_members.is_none() && status.layout_version > Some(0)
     }
 
     /// E11: why an operation that gives all nodes a new setting at once cannot run, if there are gateways.

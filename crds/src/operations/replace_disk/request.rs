@@ -10,7 +10,6 @@ use crate::ids::{KubernetesNodeName, MemberName, NodeId};
 use crate::names::annotation::cluster as key;
 use crate::operations::requests::{Acknowledgement, InvalidRequest, ReplaceRequest};
 use crate::reports::cluster_status::UNSEEN;
-use crate::reports::conditions::ConditionType;
 use crate::resources::v1beta2::GarageCluster;
 
 /// What is escaped in a directory, so that it stays one word.
@@ -208,13 +207,5 @@ impl GarageCluster {
             .filter(|it| it.observed_generation != Some(UNSEEN) || !it.conditions.is_empty())?;
         let is_spent = status.spent_requests.as_ref().is_some_and(|it| it.has_disk_request(&request));
         (!has_begun && !is_spent && !self.has_outdated_refusal()).then_some(request)
-    }
-
-    /// A1: whether a release without successors has refused the request. An upgrade must not begin it, so it is spent.
-    pub fn has_outdated_refusal(&self) -> bool {
-        let reported = self.status.as_ref().and_then(|it| it.condition(ConditionType::DiskReplaced.as_str()));
-        reported.is_some_and(|it| it.message.starts_with("refused by V9"))
-            && self.disk_replacement().is_none_or(|record| record.is_over(self))
-            && !self.rebuild().allows_changes()
     }
 }

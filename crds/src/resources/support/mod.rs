@@ -20,7 +20,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use admin_token::may_generate_admin_token;
+use admin_token::may_generate_admin_token;
 pub use gateways::gateway_faults;
 pub(crate) use reference::section;
 pub use table::{CLUSTER, NODE};

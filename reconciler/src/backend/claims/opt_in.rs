@@ -4,10 +4,9 @@
 //! members when the operator is upgraded.
 
 use holdfast_crds::names::annotation::cluster::RUN_CLAIM_MEMBERS;
-use holdfast_crds::names::label;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::claims::group_size;
-use kube::ResourceExt as _;
+use holdfast_crds::stored::Workloads;
 
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::is_of_gateway;
@@ -34,22 +33,14 @@ pub(crate) fn is_allowed(view: &KubernetesView) -> bool {
     if let Some(recorded) = cluster.status.as_ref().and_then(|status| status.runs_claim_members) {
         return recorded;
     }
-    let ran_claims = view
-        .claims
-        .values()
-        .any(|claim| claim.labels().contains_key(label::NODE) && !is_of_gateway(&claim.metadata))
-        || view.stateful_sets.values().any(|set| !is_of_gateway(&set.metadata)) && written(view) > 0;
-    ran_claims || !ran_pools(view) || !is_asked(view)
-}
-
-/// The HostPath claims on the Nodes outlive a GarageCluster that is deleted and applied again.
-fn ran_pools(view: &KubernetesView) -> bool {
-    let id = view.cluster.id();
-    let pools = view.cluster.spec.node_local_pools().iter();
-    let mut claims = pools.filter_map(|pool| Some(id.as_ref()?.host_path_claim_annotation(&pool.name)));
-    !view.daemon_sets.is_empty()
-        || view.garage_nodes.iter().flat_map(|nodes| nodes.values()).any(|node| node.pool_member().is_some())
-        || claims.any(|claim| view.nodes.values().any(|node| node.annotations().contains_key(&claim)))
+    let workloads = Workloads {
+        garage_nodes: view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref).collect(),
+        claims: view.claims.values().map(|claim| &claim.metadata).filter(|it| !is_of_gateway(it)).collect(),
+        has_stateful_set: view.stateful_sets.values().any(|set| !is_of_gateway(&set.metadata)),
+        has_daemon_set: !view.daemon_sets.is_empty(),
+        nodes: view.nodes.values().map(|node| &node.metadata).collect(),
+    };
+    !workloads.are_only_of_pools(cluster) || !is_asked(view)
 }
 
 /// What a site that has not opted in is told.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::reports::conditions::{Condition, UnsupportedReason, cut_message};
 use holdfast_crds::resources::node::{Backing, GarageNode};
 use holdfast_crds::resources::support::unsupported;
+use holdfast_crds::stored::DORMANT;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -18,7 +19,7 @@ pub(crate) fn condition<'a>(
         unsupported(cluster).iter().map(|it| (it.forbids_migration, it.to_string())).collect();
     if is_dormant {
         let why = "so they stay without effect until the spec of this GarageCluster changes. An upgrade must not change the layout";
-        found.insert(0, (true, format!("{}, {why}", holdfast_crds::operations::federation::DORMANT)));
+        found.insert(0, (true, format!("{DORMANT}, {why}")));
     }
     // A generated GarageNode only repeats its cluster.
     let is_written = |node: &&GarageNode| {

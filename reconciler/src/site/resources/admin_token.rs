@@ -1,7 +1,7 @@
 //! The admin token of a site whose spec names none (N167). It is then copied like any other source.
 
 use holdfast_crds::names::annotation::cluster::STATIC_CREDENTIALS_SOURCES;
-use holdfast_crds::resources::support::may_generate_admin_token;
+use holdfast_crds::stored::TOKEN_REQUIRED;
 use serde_json::{Map, json};
 
 use super::secret_data::{of_deleted_cluster, secret_object};
@@ -28,9 +28,10 @@ pub(crate) fn plan(site: &Site, view: &KubernetesView, entropy: &[u8; 32]) -> Re
     if let Some(secret) = view.secrets.get(&name).filter(|_| is_current) {
         return of_deleted_cluster(&site.id, secret).map_or(Ok(None), Err);
     }
-    if !may_generate_admin_token(&json!(*view.cluster)) {
-        return Err("spec.admin.adminTokenSecretRef is required, because the operator generates a token only for a new site; name a \
-                    Secret with the token there".to_owned());
+    if !view.cluster.may_generate_admin_token() {
+        return Err(format!(
+            "{TOKEN_REQUIRED}, because the operator generates a token only for a new site; name a Secret with the token there"
+        ));
     }
     let mut secret = secret_object(
         &site.id,

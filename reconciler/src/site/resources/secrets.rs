@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label};
+use holdfast_crds::stored::listed_credential_sources;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::{Map, Value, json};
 
@@ -244,9 +245,11 @@ pub(crate) fn current_tokens<'a>(
 /// wrote it stays while it is true.
 fn sources(id: &ClusterId, values: &[Credential<'_>], stored: Option<&String>) -> String {
     let source = |it: &Credential<'_>| format!("{}/{}:{}", id.namespace, it.source.name, it.source.key);
-    let list: Vec<String> = values.iter().map(|it| format!("{}={}", it.key, source(it))).collect();
     let sorted: BTreeMap<&str, String> = values.iter().map(|it| (it.key, source(it))).collect();
-    stored.filter(|stored| **stored == list.join(",")).cloned().unwrap_or_else(|| json!(sorted).to_string())
+    let sorted = json!(sorted);
+    let is_true =
+        |stored: &&String| listed_credential_sources(stored).is_some_and(|listed| json!(listed) == sorted);
+    stored.filter(is_true).cloned().unwrap_or_else(|| sorted.to_string())
 }
 
 /// Key of a copied credential, its volume, directory, file, mode and environment variable.

@@ -13,7 +13,8 @@ pub const DEADLINE_SECONDS: u32 = 300;
 
 /// The name of the Pod, and the one that earlier releases gave it. It is fixed, so that only one such Pod works on a member.
 pub fn names(member: &str) -> [String; 2] {
-    ["disk-task", "metadata-edit"].map(|suffix| format!("{}-{suffix}", member.replace('/', "-")))
+    ["disk-task", holdfast_crds::stored::HELPER_POD_SUFFIX]
+        .map(|suffix| format!("{}-{suffix}", member.replace('/', "-")))
 }
 
 /// The first of those.
