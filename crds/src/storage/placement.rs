@@ -105,8 +105,8 @@ mod tests {
 
     use super::*;
     use crate::operations::factor::FactorRequest;
-    use crate::operations::factor::fit::check_space_at;
-    use crate::operations::removal::fit::check_at;
+    use crate::operations::factor::fit::check_space;
+    use crate::operations::removal::fit::check;
 
     const MB: u64 = 1 << 20;
 
@@ -133,7 +133,7 @@ mod tests {
         #[case] fits: bool,
     ) {
         let (holders, locations) = site(members);
-        let checked = check_space_at(FactorRequest { from: 1, to: 3 }, "data", &holders, &locations);
+        let checked = check_space(FactorRequest { from: 1, to: 3 }, "data", &holders, &locations);
         assert_eq!(checked.is_ok(), fits, "{checked:?}");
         assert!(checked.err().is_none_or(|why| why.contains("m1 and m2 share a file system")));
     }
@@ -143,7 +143,7 @@ mod tests {
         for (nodes, fits) in [(["a", "a", "a"], false), (["a", "b", "c"], true)] {
             let (holders, locations) =
                 site(&[&nodes.map(|node| (node, None, 51, 40))[..], &[("d", None, 51, 40)]].concat());
-            assert_eq!(check_at(3, None, &holders[3], &holders[..3], &locations).is_ok(), fits);
+            assert_eq!(check(3, None, &holders[3], &holders[..3], &locations).is_ok(), fits);
         }
     }
 

@@ -198,7 +198,7 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
     }
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);
     let locations = crate::storage::placement::Locations::of(others());
-    fit::check_at(fit::factor(cluster), min_zones, &leaving, &rest, &locations)
+    fit::check(fit::factor(cluster), min_zones, &leaving, &rest, &locations)
         .map_err(|why| refuse(Rule::V30, &why))
 }
 

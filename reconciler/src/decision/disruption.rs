@@ -44,7 +44,7 @@ pub(super) fn catch_up(
             evidence::step(&of_nodes, &signals(input, next.redundancy), previous, record);
         return (Some(decision), Some(outcome));
     }
-    let mut decision = disruption::step_with_causes(&of_nodes, input.failed_reads, previous);
+    let mut decision = disruption::step(&of_nodes, input.failed_reads, previous);
     if decision.condition.reason == DisruptionReason::CatchingUp
         && facts.is_ok_and(|it| !it.federated)
         && !has_other_mode(input)

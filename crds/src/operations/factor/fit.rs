@@ -123,13 +123,8 @@ pub fn zones(members: &[Holder]) -> usize {
 }
 
 /// Checks that the new copies fit on one kind of disk, `data` or `metadata`. A member may get its whole share before it has passed on
-/// what it had.
-pub fn check_space(request: FactorRequest, kind: &str, members: &[Holder]) -> Result<(), String> {
-    check_space_at(request, kind, members, &Locations::default())
-}
-
-/// The same for members that may share a file system.
-pub fn check_space_at(
+/// what it had. Members may share a file system.
+pub fn check_space(
     request: FactorRequest,
     kind: &str,
     members: &[Holder],
@@ -239,7 +234,7 @@ pub fn check_site(
     let members = recorded_members(cluster, nodes)?;
     if !may_gain_members {
         check_members(request, min_zones(cluster), &members)?;
-        check_space_at(request, "data", &members, &Locations::of(nodes.iter().copied()))?;
+        check_space(request, "data", &members, &Locations::of(nodes.iter().copied()))?;
     }
     Ok(members)
 }

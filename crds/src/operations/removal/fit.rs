@@ -60,13 +60,8 @@ pub fn factor(cluster: &GarageCluster) -> usize {
     usize::try_from(factor).unwrap_or(usize::MAX)
 }
 
-/// Checks that `rest` can do without `leaving`. The error has the numbers and the next step.
-pub fn check(factor: usize, min_zones: Option<i32>, leaving: &Holder, rest: &[Holder]) -> Result<(), String> {
-    check_at(factor, min_zones, leaving, rest, &Locations::default())
-}
-
-/// The same for nodes that may share a file system.
-pub fn check_at(
+/// Checks that `rest` can do without `leaving`. The error has the numbers and the next step. Nodes may share a file system.
+pub fn check(
     factor: usize,
     min_zones: Option<i32>,
     leaving: &Holder,

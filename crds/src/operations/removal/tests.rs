@@ -1,9 +1,15 @@
 #![allow(clippy::unwrap_used)]
 use serde_json::{Value, json};
 
-use super::fit::{Disk, Holder, check};
+use super::fit::{self, Disk, Holder};
 use super::*;
 use crate::resources::node::GarageNode;
+use crate::storage::placement::Locations;
+
+/// For nodes that share no file system.
+fn check(factor: usize, min_zones: Option<i32>, leaving: &Holder, rest: &[Holder]) -> Result<(), String> {
+    fit::check(factor, min_zones, leaving, rest, &Locations::default())
+}
 
 /// Sizes are in GiB, on a disk of 1,000.
 fn holder(zone: &str, capacity: u64, stored: u64, available: u64) -> Holder {

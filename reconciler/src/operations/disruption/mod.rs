@@ -88,13 +88,8 @@ impl DisruptionDecision {
     }
 }
 
-/// N30: decides one reconcile. `previous` is the stored `status.disruption`.
-pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecision {
-    step_with_causes(input, &FailedReads::default(), previous)
-}
-
-/// As [`step`], with messages that say why a read has failed.
-pub(crate) fn step_with_causes(
+/// N30: decides one reconcile. `previous` is the stored `status.disruption`, and `failed_reads` explains a missing answer.
+pub(crate) fn step(
     input: &Input<'_>,
     failed_reads: &FailedReads,
     previous: Option<&Disruption>,

@@ -10,6 +10,7 @@ use holdfast_crds::reports::status::{NodeLocalService, Phase};
 use serde_json::json;
 
 use super::{DisruptionDecision, Input, Machine, step};
+use crate::observe::FailedReads;
 use crate::operations::proof::{Facts, Settings, SiteRole, Timings};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::rng::Rng;
@@ -59,7 +60,7 @@ impl Looker {
             verified_at: proof.filter(|v| v.phase == Phase::Verified).and_then(|v| v.verified_at),
             timings: &self.timings,
         };
-        let step = step(&input, self.record.as_ref());
+        let step = step(&input, &FailedReads::default(), self.record.as_ref());
         self.record.clone_from(&step.record);
         step
     }
@@ -251,9 +252,10 @@ fn without_an_answer_nothing_is_concluded_and_nothing_forgotten() {
         verified_at: None,
         timings: &site.timings,
     };
-    let reported = step(&input, site.record.as_ref());
+    let reported = step(&input, &FailedReads::default(), site.record.as_ref());
     assert_eq!((reason(&reported), &reported.record), (Reason::NotObserved, &site.record));
-    let never = step(&Input { no_spare: Some("one copy".to_owned()), ..input }, None);
+    let never =
+        step(&Input { no_spare: Some("one copy".to_owned()), ..input }, &FailedReads::default(), None);
     assert_eq!((reason(&never), never.record), (Reason::NoSpareNode, None));
 }
 

@@ -174,7 +174,7 @@ fn check_space(
         }
         let unmet =
             if holders.iter().all(|holder| holder.disk.is_some()) { Unmet::Refused } else { Unmet::Waiting };
-        fit::check_space_at(request, kind, &holders, &locations).map_err(unmet)?;
+        fit::check_space(request, kind, &holders, &locations).map_err(unmet)?;
     }
     Ok(())
 }

@@ -143,7 +143,7 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
     for (id, node) in &facts.machines {
         locations.insert(format!("node {}", id.short()), node, None);
     }
-    fit::check_at(facts.factor, facts.min_zones, &leaving, &holders, &locations)
+    fit::check(facts.factor, facts.min_zones, &leaving, &holders, &locations)
         .map_err(|why| (Reason::Refused, why))?;
     evaluate::gateway_zones_fit(core, &change(facts, core, id)?, facts.factor)
         .map_err(|why| (Reason::Refused, why))?;

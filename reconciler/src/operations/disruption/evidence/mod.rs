@@ -64,7 +64,7 @@ pub(crate) fn step(
     previous: Option<&Disruption>,
     record: Record,
 ) -> (DisruptionDecision, Outcome) {
-    let mut decision = super::step_with_causes(input, signals.failed_reads, previous);
+    let mut decision = super::step(input, signals.failed_reads, previous);
     let mut outcome = Outcome { record, launches: Vec::new(), has_keys: false };
     let Record { queues, history, .. } = &mut outcome.record;
     history.take_if(|it| {

@@ -197,7 +197,7 @@ impl World {
                 .collect(),
             rpc_timeout: Some(RPC_TIMEOUT),
         };
-        let by_timers = disruption::step(&input, status.timers.as_ref());
+        let by_timers = disruption::step(&input, &FailedReads::default(), status.timers.as_ref());
         let (decision, outcome) =
             evidence::step(&input, &signals, status.disruption.as_ref(), status.evidence);
         let (is_allowed, condition) = (decision.is_allowed(), decision.condition.written());
