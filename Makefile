@@ -239,6 +239,9 @@ soak-rolling: # Complete rolling rebuilds on claims and in a pool
 soak-successors: # Working disks with factor 1 and 2: operator kills, a cancellation, a prune, a lost block and dead members
 	tests/suite.sh successor
 
+soak-transit: # Cancellations, a withdrawn removal, growth and a power cut while blocks are crossing, with production waits
+	tests/suite.sh transit
+
 soak-factor: # Raising the replication factor from 2 to 3, on a pool, after a prune, and with a dead member or a lost database
 	tests/suite.sh factor
 

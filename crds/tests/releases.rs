@@ -147,6 +147,13 @@ fn a_request_that_needed_a_successor_does_not_begin_with_the_upgrade() {
     assert!(refused.has_outdated_refusal() && refused.new_disk_request().is_none());
     let unanswered = cluster_with("012dba91/refusal", &json!({"status": {"conditions": []}}));
     assert!(unanswered.new_disk_request().is_some());
+    let content = json!({"type": "DiskReplaced", "status": "False", "reason": "Refused", "lastTransitionTime": "2026-01-01T00:00:00Z",
+        "message": "--content does not apply: site-a-storage-0 keeps running until a successor on new volumes has all its data"});
+    assert!(
+        cluster_with("012dba91/refusal", &json!({"status": {"conditions": [content]}}))
+            .new_disk_request()
+            .is_none()
+    );
 }
 
 #[rstest]

@@ -221,8 +221,8 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             wait::after_request(&api, &cluster, Goal::Redundancy, &wait).await
         }
         Command::Disk { of, new, keep, allow_system_disk, job, image } => {
-            let (site, image) =
-                (api.site(&of.site(&api).await?).await?, job.then(|| image.as_deref().unwrap_or_default()));
+            let (site, _) = Box::pin(backend::held::read(&api, &of.site(&api).await?, of.member())).await?;
+            let image = job.then(|| image.as_deref().unwrap_or_default());
             print(
                 &backend::disk_steps(&api, &site, of.member(), new.into(), &keep, &allow_system_disk, image)
                     .await?,

@@ -18,6 +18,7 @@ pub use self::address::Address;
 use self::config::Config;
 pub(crate) use self::token::{Origin, Token};
 use crate::Failure;
+use crate::block_files::Directories;
 use crate::observation::ProbeError;
 
 /// The port of Garage's Admin API in its documentation.
@@ -36,7 +37,7 @@ pub struct Flags {
     /// PEM file with CA certificates to trust for HTTPS, in addition to the system's
     #[arg(long, env = "HOLDFAST_CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// Garage's configuration file, read for the tokens, the port and rpc_timeout_msec [default: /etc/garage.toml, if readable]
+    /// Garage's configuration file, read for the tokens, the port, the directories and rpc_timeout_msec [default: /etc/garage.toml, if readable]
     #[arg(short = 'c', long, env = "GARAGE_CONFIG_FILE", value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// File that contains the admin token. Alternatively, set GARAGE_ADMIN_TOKEN to the token
@@ -69,6 +70,8 @@ pub struct Access {
     pub(crate) metrics_origin: Option<Result<Origin, String>>,
     /// The node of the configuration file.
     pub(crate) own: Option<Address>,
+    /// Its directories.
+    pub(crate) directories: Option<Directories>,
     /// The admin and metrics tokens of the configuration file, which a flag or a variable may have overridden.
     pub(crate) own_tokens: [Option<Secret>; 2],
     /// Tokens to try at single addresses that refuse the admin token.
@@ -98,6 +101,7 @@ impl Access {
             admin_origin: Origin::default(),
             metrics_origin: None,
             own: None,
+            directories: None,
             own_tokens: [None, None],
             spare: Vec::new(),
             note: None,
@@ -191,6 +195,7 @@ impl Access {
             metrics_origin: metrics.map(|token| token.map(|token| token.origin)),
             spare: own.clone().zip(own_tokens[0].clone()).into_iter().collect(),
             own,
+            directories: config.directories(),
             own_tokens,
             note,
             port,

@@ -31,6 +31,9 @@ pub struct Verify {
     /// Start a new proof instead of resuming an unfinished one
     #[arg(long)]
     pub again: bool,
+    /// Confirm that the first proof of a state file may delete the block files that the metadata does not reference
+    #[arg(short = 'y', long)]
+    pub yes: bool,
     /// When a proof is due.
     #[command(flatten)]
     pub due: crate::verify::DueFlags,

@@ -161,6 +161,7 @@ async fn advance(
     health.follow(facts.as_ref().ok());
     let input = Input {
         token: Some(token),
+        needed_since: None,
         facts: facts.as_ref().map_err(String::as_str),
         health: &health.records,
         databases: session.record.redundancy.as_ref().map_or(&[], |status| &status.databases),

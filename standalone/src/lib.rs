@@ -13,12 +13,15 @@
 
 pub mod access;
 pub mod backlog;
+mod block_files;
 mod causes;
 pub mod cli;
+mod confirm;
 mod content;
 mod discovery;
 pub mod evidence;
 mod fetched;
+mod first_proof;
 mod health;
 pub mod may_stop;
 mod missing_blocks;

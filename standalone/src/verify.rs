@@ -25,7 +25,7 @@ use crate::cli::{Verify, Waits};
 use crate::evidence::Record;
 use crate::observation::Observation;
 use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
-use crate::{Content, Failure, backlog, content, fetched, missing_blocks};
+use crate::{Content, Failure, backlog, confirm, content, fetched, first_proof, missing_blocks};
 use holdfast_terminal::code;
 use holdfast_terminal::nodes::{Member, Node, State, nodes};
 use holdfast_terminal::screen::{self, Screen};
@@ -97,9 +97,9 @@ pub async fn run(
     let http = access.http().map_err(without_outcome)?;
     let settings = Settings { timings: timings.clone() };
     due::require(args, &mut access, &http, &settings, &variable).await?;
-    let mut session = loop {
+    let (mut session, observation) = loop {
         match Box::pin(open(args, &mut access, &http, &settings, &variable, screen)).await {
-            Ok(session) => break session,
+            Ok(opened) => break opened,
             Err(failure)
                 if args.keep_waiting
                     && failure.code == code::ACT
@@ -111,6 +111,7 @@ pub async fn run(
             Err(failure) => return Err(without_outcome(failure)),
         }
     };
+    Box::pin(confirm_first_proof(args, &session, &observation, screen)).await.map_err(without_outcome)?;
     let mut options = ProofOptions {
         resumes: continues(args, &session.record),
         begun,
@@ -143,6 +144,23 @@ pub async fn run(
         Some(failure) => Err((failure, Some(Box::new(outcome)))),
         None => Ok(outcome),
     }
+}
+
+/// Asks before a proof whose repairs may delete blocks that are still needed.
+async fn confirm_first_proof(
+    args: &Verify,
+    session: &Session,
+    observation: &Observation,
+    screen: &mut Screen,
+) -> Result<(), Failure> {
+    let Some(question) = first_proof::question(session, observation, screen).await else { return Ok(()) };
+    screen.say(Some(question));
+    let what = match if args.yes { Some(true) } else { confirm::ask().await } {
+        Some(true) => return Ok(()),
+        Some(false) => "not confirmed",
+        None => "no answer on standard input: run the command once in a terminal or with --yes",
+    };
+    Err(Failure::with(code::ACT, format!("{what}; no repair was started")))
 }
 
 /// How a proof is run.

@@ -110,6 +110,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("federation_loss", federation_turns::loss::suite()),
         ("federation_changes", federation_turns::changes::suite()),
         ("successor", successor::suite()),
+        ("transit", successor::transit::suite()),
         ("successor_large", successor::large()),
         ("pool_rollouts", rollouts::on_a_pool()),
         ("production_waits", proof::with_production_waits()),

@@ -13,3 +13,4 @@ pub mod requests;
 pub mod rollout;
 pub mod rpc_secret;
 pub mod schedule;
+pub mod transit;

@@ -15,6 +15,7 @@ use crate::operations::removal::{self, MemberRemoval};
 use crate::operations::replace_disk::KeptRecord;
 use crate::operations::rollout::{self, MemberRollout};
 use crate::operations::rpc_secret::{self, RpcSecretChange};
+use crate::operations::transit::BlockTransit;
 use crate::reports::disruption::{self, Disruption};
 use crate::reports::health::{self, MemberHealth};
 use crate::reports::running::RunningConfig;
@@ -149,6 +150,8 @@ pub struct GarageClusterStatus {
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,
+    /// The nodes that may still have blocks to hand over after a layout change.
+    pub block_transit: Option<BlockTransit>,
     /// The database engine, replication factor and consistency modes that the pools' members run with.
     pub running_config: Option<RunningConfig>,
     /// Whether the operator runs the default storage group and the hand-written GarageNodes of this site.

@@ -566,6 +566,8 @@ reasons! {
         WaitingForReplacement,
         /// False: the layout is not settled.
         WaitingForLayoutSync,
+        /// False: a layout change waits for the blocks of an earlier one.
+        WaitingForData,
         /// False: an older Pod of the pool is still there.
         WaitingForPreviousNodeLocalPoolPod,
         /// False: two records of an identity differ, or a pin contradicts a disk.
@@ -950,6 +952,8 @@ reasons! {
         WaitingForNodes,
         /// False: the layout is changing.
         WaitingForLayout,
+        /// False: the blocks of an earlier layout change are still in transit.
+        WaitingForData,
         /// False: the member is down, and its loss is not acknowledged.
         MemberDown,
         /// False: its role is being removed.

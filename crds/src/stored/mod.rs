@@ -38,6 +38,8 @@ const IGNORED_GATEWAYS: &str = "does not create, update or reconnect";
 const IGNORED_GATEWAY_TIER: &str = "the gateway tier (spec.gateway)";
 /// How `DiskReplaced` of `012dba91` begins for a site that needs a successor.
 const NO_SUCCESSORS: &str = "refused by V9";
+/// In `DiskReplaced` of `2be934a8`, for a successor with the option `content`.
+const NO_CONTENT: &str = "--content does not apply: ";
 
 /// What a status says about work that an earlier release left undone, and that an upgrade must not begin.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -124,7 +126,7 @@ impl Inherited {
             admin_token: Dormant::reported(status, &[(None, TOKEN_REQUIRED), (None, TOKEN_MISSING)]),
             is_before_claims,
             refused_disk_request: condition(ConditionType::DiskReplaced)
-                .is_some_and(|it| it.message.starts_with(NO_SUCCESSORS)),
+                .is_some_and(|it| it.message.starts_with(NO_SUCCESSORS) || it.message.contains(NO_CONTENT)),
             refused_rollout,
             last_replaced_identity: completed
                 .and_then(|request| request.parse::<ReplaceRequest>().ok())
@@ -177,7 +179,7 @@ impl GarageCluster {
                 && nodes.into_iter().any(GarageNode::is_external_storage)
     }
 
-    /// A1: whether a release without successors has refused the request to replace disks. It then counts as spent.
+    /// A1: whether an earlier release has refused the request to replace disks, because it lacked successors or their option `content`. It then counts as spent.
     pub fn has_outdated_refusal(&self) -> bool {
         self.has_inherited(|it| it.refused_disk_request)
             && self.disk_replacement().is_none_or(|record| record.is_over(self))

@@ -102,7 +102,7 @@ pub enum Action {
         staged: Vec<StagedChange>,
     },
     /// `ApplyClusterLayout`: re-reads staging on the same node first and applies only exactly
-    /// what is expected, then compares the roles of the answer.
+    /// what is expected, then compares the roles of the answer. Only `operations::layout_change` plans it.
     ApplyLayout {
         /// As in `UpdateLayout`.
         at: Option<NodeId>,
@@ -153,25 +153,6 @@ pub enum Action {
 }
 
 impl Action {
-    /// Stages `missing`, and applies the version after `base` once exactly `staged` is staged.
-    ///
-    /// Pass the same node `at` for every attempt, because an unanswered call may still run there. One node creates a version only
-    /// once, while two that have not synchronized would create it twice.
-    pub(crate) fn change_layout(
-        at: Option<NodeId>,
-        base: LayoutVersion,
-        missing: Vec<StagedChange>,
-        staged: Vec<StagedChange>,
-    ) -> Vec<Self> {
-        let stage = (!missing.is_empty()).then(|| Self::UpdateLayout {
-            at,
-            base,
-            changes: missing,
-            staged: staged.clone(),
-        });
-        stage.into_iter().chain([Self::ApplyLayout { at, version: base.next(), staged }]).collect()
-    }
-
     pub(crate) const fn changes_roles(&self) -> bool {
         matches!(self, Self::UpdateLayout { .. } | Self::ApplyLayout { .. } | Self::CreateLayout { .. })
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -38,6 +39,8 @@ pub(crate) struct Input<'a> {
     /// The metadata snapshots that a rollout has requested, by run of the Garage process.
     pub(crate) snapshots: BTreeMap<String, Copied>,
     pub(crate) factor: &'a FactorInput,
+    /// The record that goes with the blocks in transit of this observation.
+    pub(crate) transit: Option<&'a BlockTransit>,
     /// `None` for a site that is not federated.
     pub(crate) federation: Option<FederationInput<'a>>,
     /// `None` unless [`super::gateways::are_run`].

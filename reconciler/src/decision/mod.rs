@@ -22,6 +22,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use holdfast_crds::operations::operation::Stored;
+use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::status::Time;
 
 pub(crate) use self::input::{Answers, DryRun, Input, Need, Undecided};
@@ -38,7 +39,7 @@ use crate::operations::maintenance::{self, ServiceStep};
 use crate::operations::proof::ProofDecision;
 use crate::operations::replace_disk::Found;
 use crate::operations::rollout::RolloutDecision;
-use crate::operations::{rebuild, removal, rpc_secret};
+use crate::operations::{rebuild, removal, rpc_secret, transit};
 use crate::site::resources::clients;
 use crate::site::runtime::layout_file;
 use crate::site::{self, SitePlan};
@@ -68,6 +69,7 @@ pub(crate) struct Plans {
     /// False after an inconclusive dry run. The record and the conditions of `maintenance` then stay as they are stored.
     pub(crate) is_evaluated: bool,
     pub(crate) removal: removal::Outcome,
+    transit: Option<BlockTransit>,
     catch_up: Option<DisruptionDecision>,
     /// `None` unless the site has `spec.catchUp: Evidence`.
     pub(crate) evidence: Option<Outcome>,
@@ -167,7 +169,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     let planned = of_members.iter().chain(gateways.iter().flat_map(|it| &it.site_layout));
     let own = federation::OwnPlans {
         local: federation::local(input, &site, &grounds, &restart, &rollout, service),
-        changes_roles: planned.clone().any(Action::changes_roles),
+        changes_roles: planned.clone().any(crate::operations::federation::needs_turn),
         proof: &proof,
         maintenance: &maintenance,
         gateways: gateways.as_ref(),
@@ -182,8 +184,9 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
         .iter()
         .filter(|it| it.has_keys)
         .flat_map(|_| clients::admit(input.view(), &site.seen, input.now));
-    let actions =
+    let actions: Vec<Action> =
         permitted.chain(admitted).chain(disruption::budgets(observation, &site, verdicts.eviction)).collect();
+    let transit = transit::with_clears(input.transit.cloned(), actions.iter().chain(&removal.actions), now);
     Ok(Plans {
         site: SitePlan { actions, ..site },
         maintenance: match guard {
@@ -198,6 +201,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
         factor,
         is_evaluated,
         removal,
+        transit,
         catch_up,
         evidence,
         verdicts,

@@ -1,7 +1,7 @@
 //! The proof of redundancy, the members' health and the proof of content.
 
 use holdfast_crds::reports::health::MemberHealth;
-use holdfast_crds::reports::status::Redundancy;
+use holdfast_crds::reports::status::{Redundancy, Time};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::{Input, evidence};
@@ -21,6 +21,15 @@ pub(super) fn stored(cluster: &GarageCluster) -> Option<&Redundancy> {
     cluster.status.as_ref()?.redundancy.as_ref()
 }
 
+fn needed_content(cluster: &GarageCluster) -> Option<Time> {
+    cluster.removal_under_way()?.needed_content()
+}
+
+/// D17: a removal that needs a proof of content uses the administrator's request, or makes its own.
+fn content_token(cluster: &GarageCluster) -> Option<&str> {
+    cluster.content_token().or_else(|| needed_content(cluster).map(|_| "removal"))
+}
+
 /// H13: the proof must know when no action is allowed. It would count an unsent repair as lost, and three of those as a failed repair.
 pub(super) fn site(input: &Input<'_>) -> Site {
     let site = proof_input::for_proof(input.view(), input.memory);
@@ -35,7 +44,7 @@ pub(super) fn redundancy(input: &Input<'_>, site: &Site, record: Option<&mut Rec
     }
     let (cluster, now) = (input.cluster(), input.time());
     let due =
-        content::due(cluster.content_token(), cluster.content_proof(), now).filter(|_| site.storage_tier);
+        content::due(content_token(cluster), cluster.content_proof(), now).filter(|_| site.storage_tier);
     let after_scrubs = due.map(|due| Site { due: Some(due), ..site.clone() });
     let site = after_scrubs.as_ref().unwrap_or(site);
     proof::step_with_causes(
@@ -61,7 +70,8 @@ pub(super) fn scrubs(input: &Input<'_>, site: &Site, proof: &ProofDecision) -> S
         cluster.status.as_ref().map_or(&[], |status| &status.member_health),
     );
     let input = content::Input {
-        token: cluster.content_token(),
+        token: content_token(cluster),
+        needed_since: needed_content(cluster),
         facts: facts.as_ref().map_err(String::as_str),
         health: &health,
         databases: proof.redundancy.as_ref().map_or(&[], |redundancy| &redundancy.databases),

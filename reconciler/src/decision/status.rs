@@ -104,6 +104,7 @@ fn records(plans: &Plans, parts: &mut Parts) -> Result<(), String> {
     parts.remember("rpcSecretChange", plans.rpc_secret.record.as_ref())?;
     parts.remember("factorChange", plans.factor.record.as_ref())?;
     parts.remember("memberRemoval", plans.removal.record.as_ref())?;
+    parts.remember("blockTransit", plans.transit.as_ref())?;
     parts.remember("disruption", plans.catch_up.as_ref().and_then(|it| it.record.as_ref()))?;
     parts.remember(CatchUp::FIELD, plans.evidence.as_ref().map(|it| &it.record))?;
     parts.remember("federation", plans.federation.as_ref().map(|it| &it.record))?;

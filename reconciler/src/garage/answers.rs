@@ -313,6 +313,8 @@ pub enum RepairKind {
     Tables,
     /// `blocks`.
     Blocks,
+    /// `clearResyncQueue`, which Garage 2.0.0 lacks.
+    ClearQueue,
 }
 
 /// Equal zone and capacity, and equal tags in any order.

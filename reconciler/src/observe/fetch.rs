@@ -171,6 +171,7 @@ pub(crate) async fn observe_with_gateways(
                 databases,
                 oldest_bucket,
                 other_sites: super::OtherSites::NONE,
+                transit: None,
                 calls: 0,
             }
         }

@@ -50,6 +50,8 @@ pub struct GarageView {
     pub oldest_bucket: Option<Time>,
     /// What the reports of the other sites mean for this one.
     pub other_sites: super::OtherSites,
+    /// The blocks in transit after a layout change; `None` where nobody follows them.
+    pub transit: Option<super::Transit>,
     /// The number of Admin API calls in this reconcile. It does not grow with the number of nodes.
     pub calls: u32,
 }
@@ -78,6 +80,7 @@ impl GarageView {
             databases: BTreeMap::new(),
             oldest_bucket: None,
             other_sites: super::OtherSites::NONE,
+            transit: None,
             calls: 0,
         }
     }

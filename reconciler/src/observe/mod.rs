@@ -13,6 +13,7 @@ pub mod locality;
 pub(crate) mod majority;
 mod other_sites;
 pub(crate) mod peers;
+pub(crate) mod transit;
 
 pub(crate) use failed_reads::FailedReads;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
@@ -25,6 +26,7 @@ pub use garage::{
 pub use kubernetes::KubernetesView;
 pub use locality::Locality;
 pub use other_sites::OtherSites;
+pub use transit::Transit;
 
 /// Everything that one reconcile observed.
 #[derive(Debug, Clone)]

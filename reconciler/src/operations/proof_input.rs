@@ -8,6 +8,7 @@ use holdfast_crds::names::annotation;
 use holdfast_crds::operations::operation::{Kind, Start};
 use holdfast_crds::operations::removal::{Removal, RemovalPhase};
 use holdfast_crds::operations::schedule::Plan;
+use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::spec;
@@ -30,6 +31,10 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     let cluster = &view.cluster;
     let spec = &cluster.spec;
     let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
+    let awaits_version = cluster
+        .block_transit()
+        .filter(|it| it.pauses_proof())
+        .map(|_| Busy { what: "a layout version is about to be applied".to_owned(), moves_data: true });
     Site {
         namespace: cluster.namespace().unwrap_or_default(),
         name: cluster.name_any(),
@@ -53,7 +58,8 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
         needed_since: (cluster.removal_under_way().and_then(Removal::needed_proof))
-            .or_else(|| cluster.factor_change()?.needed_proof()),
+            .or_else(|| cluster.factor_change()?.needed_proof())
+            .max(cluster.block_transit().and_then(BlockTransit::needed_proof)),
         due: needed_by_another_site(cluster),
         leaving: cluster
             .removal()
@@ -85,7 +91,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
                 .collect()
         }),
         pods: pods(view, memory),
-        busy: blocking_proof(view).or_else(|| {
+        busy: blocking_proof(view).or(awaits_version).or_else(|| {
             let what = Unaccounted::read(&cluster.id()?, view, memory)?.objection()?;
             Some(Busy { what, moves_data: false })
         }),
@@ -128,7 +134,7 @@ fn maintenance(view: &KubernetesView) -> Option<Maintenance> {
 /// The running Pod of each identity: the one whose process reported it, or else its member's Pod. If that Pod runs another
 /// identity or has not responded yet, it differs from the proven process. This reveals the change long before Garage's peers
 /// notice it.
-fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFacts> {
+pub(crate) fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFacts> {
     let answered = |pod: &Arc<Pod>| {
         let run = identity::incarnation(pod)?;
         Some((*memory.identities.get(&run)?, running(pod)?))

@@ -36,9 +36,9 @@ pub fn token(at: Timestamp) -> String {
     format!("kubectl-{}", at.as_millisecond())
 }
 
-/// Requests a proof of content. Restarting a running one may discard days of work, so it must be requested explicitly.
-pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
-    let (name, arguments) = (site.name(), site.arguments());
+/// Checks that the members can scrub.
+pub(crate) fn check_enabled(site: &Site) -> Result<(), Error> {
+    let name = site.name();
     if site.cluster.spec.blocks.as_ref().is_some_and(|blocks| blocks.disable_scrub == Some(true)) {
         let what = format!(
             "the members of {name} cannot read their blocks, because spec.blocks.disableScrub is set: remove it, and wait until \
@@ -46,6 +46,13 @@ pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> 
         );
         return Err(Error::refused(what));
     }
+    Ok(())
+}
+
+/// Requests a proof of content. Restarting a running one may discard days of work, so it must be requested explicitly.
+pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
+    let (name, arguments) = (site.name(), site.arguments());
+    check_enabled(site)?;
     if is_running(&site.cluster) && !again {
         let what = format!(
             "a proof of content of {name} is already running: wait for it with `kubectl holdfast wait{arguments} --for content`, or \

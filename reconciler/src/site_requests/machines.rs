@@ -82,6 +82,12 @@ impl Machines {
         self.pods_of(member).any(|pod| self.run(pod).is_some())
     }
 
+    /// H30: a notice for a storage member other than `held` whose Garage does not run.
+    pub fn other_stopped(&self, site: &Site, held: &MemberName) -> Option<Notice> {
+        let (other, _) = stored(site).find(|(other, _)| other != held && !self.runs(other))?;
+        Some(Notice::new(Reason::StatusOutdated, format!("Garage is not running on {other}")))
+    }
+
     /// The machines that are down, and whether the status is outdated.
     pub fn notices(&self, site: &Site) -> Vec<Notice> {
         let held = site
@@ -261,6 +267,15 @@ mod tests {
             edited.cluster.metadata.generation = Some(2);
             assert_eq!(machines(|_, _| ()).change(&edited).as_deref(), Some("the spec has changed"));
         }
+    }
+
+    #[test]
+    fn a_step_on_a_disk_learns_of_another_stopped_member_without_any_true_condition() {
+        let (site, machines) =
+            (site(&status("FullyReplicated", "False")), machines(|it, _| *it = Value::Null));
+        let notice = |held| machines.other_stopped(&site, &MemberName::in_pool("fast", held).unwrap());
+        assert_eq!(notice("kn-1"), None);
+        assert!(notice("kn-2").is_some_and(|it| it.is_stale() && it.message.contains("fast/kn-1")));
     }
 
     #[test]

@@ -34,7 +34,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 15] = [
+const RECORDS: [&str; 16] = [
+    "blockTransit",
     "catchUp",
     "gateways",
     "federation",

@@ -2,6 +2,7 @@
 
 pub mod claims;
 pub mod disk;
+pub mod held;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::resources::node::GarageNode;

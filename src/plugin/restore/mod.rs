@@ -66,10 +66,10 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     ))
 }
 
-/// Reads the member, refuses unless it is held and its process has ended, and plans the Pod.
+/// Reads the member, refuses unless its hold allows the step, and plans the Pod.
 async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Pod), Failure> {
-    let site = api.site(&arguments.of.site(api).await?).await?;
-    let member = request::member_named(&site, arguments.of.member())?;
+    let cluster = arguments.of.site(api).await?;
+    let (site, member) = Box::pin(backend::held::read(api, &cluster, arguments.of.member())).await?;
     let (spec, disks) =
         backend::access(api, &site, &member, arguments.image.as_deref().unwrap_or_default()).await?;
     let pod = plan::pod(&site, &member, spec, &disks, &arguments.choice, Timestamp::now())?;

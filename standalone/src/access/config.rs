@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::Failure;
+use crate::block_files::Directories;
 
 /// Where Garage looks for its configuration.
 const DEFAULT: &str = "/etc/garage.toml";
@@ -15,6 +16,8 @@ const DEFAULT: &str = "/etc/garage.toml";
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Config {
     pub rpc_timeout_msec: Option<u64>,
+    metadata_dir: Option<toml::Value>,
+    data_dir: Option<toml::Value>,
     #[serde(default)]
     pub admin: Admin,
     // Garage ignores these outside of `[admin]`.
@@ -66,6 +69,17 @@ impl Config {
         let bound = self.bound()?;
         let ip = if bound.ip().is_unspecified() { IpAddr::from([127, 0, 0, 1]) } else { bound.ip() };
         Some(SocketAddr::new(ip, bound.port()))
+    }
+
+    /// The directories of that node. `data_dir` is one path, or a list of tables with a `path`.
+    pub(super) fn directories(&self) -> Option<Directories> {
+        let path = |value: &toml::Value| value.get("path").unwrap_or(value).as_str().map(PathBuf::from);
+        let data = self.data_dir.as_ref()?;
+        let data = data.as_array().map_or(std::slice::from_ref(data), Vec::as_slice);
+        Some(Directories {
+            metadata: path(self.metadata_dir.as_ref()?)?,
+            data: data.iter().map(path).collect::<Option<_>>()?,
+        })
     }
 
     /// What in this file keeps a node from being reached, and the fix.

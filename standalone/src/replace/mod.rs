@@ -30,7 +30,7 @@ use crate::observation::Observation;
 use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
 use crate::verify::{self, ProofOptions};
-use crate::{Failure, causes, content, fetched};
+use crate::{Failure, causes, confirm, content, fetched, first_proof};
 use holdfast_terminal::code;
 use holdfast_terminal::screen::Screen;
 use holdfast_terminal::style::span;
@@ -198,7 +198,9 @@ impl<'a> Job<'a> {
                 replacing
             }
             None => {
-                let (plan, swap) = self.plan(observation, core, case).await?;
+                let (mut plan, swap) = self.plan(observation, core, case).await?;
+                let question = Box::pin(first_proof::question(&self.session, observation, self.screen)).await;
+                plan.extend(question.map(|question| format!("\n{question}")));
                 if self.args.dry_run {
                     return Ok(format!("{plan}\nDry run: nothing was changed.\n"));
                 }
@@ -460,18 +462,12 @@ impl<'a> Job<'a> {
     }
 }
 
-/// Asks once. The thread that waits for the answer does not keep the process alive after Ctrl-C.
 async fn confirm() -> Result<(), Failure> {
-    let (send, answer) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || send.send(holdfast_terminal::prompt::confirm()));
-    match answer.await {
-        Ok(Some(true)) => Ok(()),
-        Ok(Some(false)) => Err(Failure::with(code::ACT, "not confirmed; the layout was not changed")),
-        _ => {
-            eprintln!();
-            Err(Failure::usage(
-                "no answer on standard input: add --yes to continue without asking; the layout was not changed",
-            ))
-        }
+    match confirm::ask().await {
+        Some(true) => Ok(()),
+        Some(false) => Err(Failure::with(code::ACT, "not confirmed; the layout was not changed")),
+        None => Err(Failure::usage(
+            "no answer on standard input: add --yes to continue without asking; the layout was not changed",
+        )),
     }
 }

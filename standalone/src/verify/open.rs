@@ -32,7 +32,7 @@ pub(super) async fn open(
     settings: &Settings,
     variable: &impl Fn(&str) -> Option<String>,
     screen: &mut Screen,
-) -> Result<Session, Failure> {
+) -> Result<(Session, Observation), Failure> {
     let observation = survey(http, access, Needs::Repair).await?;
     let core = reached(access, &observation)?;
     let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
@@ -72,7 +72,7 @@ pub(super) async fn open(
     // is reported now, not ten seconds later.
     remember(&mut session.record, &observation, Time::new(Timestamp::now()));
     session.store.write(&session.record)?;
-    Ok(session)
+    Ok((session, observation))
 }
 
 /// [`answered`], with the cause and the fix for each address.

@@ -8,7 +8,17 @@ use super::imports::{Imports, in_cycles};
 const LAYERS: [(&str, &[&str]); 5] = [
     ("what any controller needs", &["controller_runtime"]),
     ("access to Garage and Kubernetes", &["garage", "act", "site_objects::caches", "observe"]),
-    ("running a site", &["operations::rollout", "site", "backend", "site_plan", "site_objects::load"]),
+    (
+        "running a site",
+        &[
+            "operations::layout_change",
+            "operations::rollout",
+            "site",
+            "backend",
+            "site_plan",
+            "site_objects::load",
+        ],
+    ),
     (
         "decisions",
         &[
@@ -19,6 +29,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "operations::disruption",
             "operations::conflicts",
             "operations::proof_input",
+            "operations::transit",
             "operations::factor",
             "node_names",
             "status",

@@ -7,7 +7,7 @@ use std::path::Path;
 use regex_lite::Regex;
 
 /// Matches a rule code.
-const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGDWUXQY]\d{1,3}[a-z]?)(?:$|[^\w:/-]|[:/-](?:$|\W))";
+const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGDWUXQYT]\d{1,3}[a-z]?)(?:$|[^\w:/-]|[:/-](?:$|\W))";
 /// The extensions of files that may cite a rule or a document. Generated package lists and third-party text are excluded.
 const READ: [&str; 10] = ["rs", "md", "sh", "yaml", "yml", "toml", "tpl", "go", "json", "txt"];
 

@@ -128,6 +128,33 @@ impl Disks {
         Ok(())
     }
 
+    /// Replaces a disk with an empty ext4 file system, which has a page cache to lose. This needs root and a loop device.
+    pub fn put_on_ext4(&self, node: &str, path: &str, size: u64) -> Result<()> {
+        let image = self.image(node, path);
+        File::create(&image)
+            .and_then(|file| file.set_len(size))
+            .doing(|| format!("making {}", image.display()))?;
+        run(Command::new("mkfs.ext4").args(["-q", "-F", "-E", "lazy_journal_init=1"]).arg(&image))?;
+        self.mount_image(node, path)
+    }
+
+    /// Leaves such a disk as a power cut does: with what its file system has written to the device, and nothing else.
+    pub fn lose_page_cache(&self, node: &str, path: &str) -> Result<()> {
+        let (image, copy) = (self.image(node, path), self.image(node, &format!("{path}-cut")));
+        run(Command::new("cp").arg("--sparse=always").arg(&image).arg(&copy))?;
+        fs::rename(&copy, &image).doing(|| format!("replacing {}", image.display()))?;
+        self.mount_image(node, path)
+    }
+
+    fn image(&self, node: &str, path: &str) -> PathBuf {
+        self.path(node, &format!("{path}.img"))
+    }
+
+    fn mount_image(&self, node: &str, path: &str) -> Result<()> {
+        self.unmount(node, path)?;
+        run(Command::new("mount").args(["-o", "loop"]).arg(self.image(node, path)).arg(self.path(node, path)))
+    }
+
     /// Mounts a new disk at `to` with the files of the disk at `from`, as a backup tool restores them.
     pub fn duplicate(&self, node: &str, from: &str, to: &str, size: u64) -> Result<()> {
         self.mount(node, to, size)?;

@@ -1,5 +1,6 @@
 //! Garage starts with empty databases beside its block files.
 
+use std::path::Path;
 use std::time::Duration;
 
 use holdfast_reconciler::garage::Nodes;
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::access::admin_call;
 use super::garages::{Error, RPC_TIMEOUT, TOKEN};
 use super::stopping::until;
-use super::{Fixture, OBJECT, OBJECTS, end, evidence, expect_output, program};
+use super::{Fixture, OBJECT, OBJECTS, end, evidence, expect_output, program, unconfirmed};
 
 const STATE: &str = "state.json";
 
@@ -87,6 +88,45 @@ pub async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result
     admin_call(&fixture, "CreateMetadataSnapshot?node=*", json!(null)).await?;
     fixture.load.write(2, OBJECT).await?;
     record(&fixture, OBJECTS + 2).await?;
+    restore_snapshots(&mut fixture).await?;
+
+    let status = program("status", &fixture.garages.addresses(), &fixture.state(STATE));
+    expect_output(status, 3, &["NO  metadata may be lost on node"]).await?;
+    expect_output(fixture.verify(STATE), 3, &["knew 32 blocks before a restart", "--accept-metadata-loss"])
+        .await?;
+    assert_untouched(&fixture, OBJECTS + 2).await
+}
+
+pub async fn a_first_proof_deletes_nothing_on_a_guess() -> Result<(), Error> {
+    let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
+    admin_call(&fixture, "CreateMetadataSnapshot?node=*", json!(null)).await?;
+    fixture.load.write(2, OBJECT).await?;
+    let local = fixture.folder.path().join("node-1/garage.toml");
+    let first = |fixture: &Fixture, config: &Path, state: &str| {
+        let mut command = unconfirmed("verify");
+        command.args(["--nodes", &fixture.garages.addresses(), "--config"]).arg(config);
+        command.arg("--state").arg(fixture.state(state)).env("GARAGE_ADMIN_TOKEN", TOKEN);
+        command
+    };
+
+    // On a node, the command sees that the metadata knows the block files. It is stopped before its blocks repairs.
+    let mut unasked = first(&fixture, &local, "healthy.json").spawn()?;
+    fixture.phase("healthy.json", "SyncingMetadata").await?;
+    unasked.kill()?;
+    unasked.wait()?;
+
+    restore_snapshots(&mut fixture).await?;
+    let refusal = ["no earlier record", "--yes", "no repair was started"];
+    // The refusal leaves no record that would let a second run pass.
+    for _ in 0..2 {
+        expect_output(first(&fixture, Path::new("/dev/null"), STATE), 3, &refusal).await?;
+    }
+    let found = ["has 32 block files, and its metadata knows 30 blocks", "no repair was started"];
+    expect_output(first(&fixture, &local, STATE), 3, &found).await?;
+    assert_untouched(&fixture, OBJECTS + 2).await
+}
+
+async fn restore_snapshots(fixture: &mut Fixture) -> Result<(), Error> {
     for node in &mut fixture.garages.nodes {
         node.kill()?;
     }
@@ -99,13 +139,7 @@ pub async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result
         fixture.garages.begin(n).await?;
     }
     fixture.garages.connect().await?;
-    fixture.garages.wait_healthy().await?;
-
-    let status = program("status", &fixture.garages.addresses(), &fixture.state(STATE));
-    expect_output(status, 3, &["NO  metadata may be lost on node"]).await?;
-    expect_output(fixture.verify(STATE), 3, &["knew 32 blocks before a restart", "--accept-metadata-loss"])
-        .await?;
-    assert_untouched(&fixture, OBJECTS + 2).await
+    fixture.garages.wait_healthy().await
 }
 
 /// Two nodes whose databases are in the state file, and on which no blocks repair has run.

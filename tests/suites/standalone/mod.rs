@@ -89,6 +89,7 @@ pub fn suite() -> Suite {
         test!(Soak, lost_metadata::block_files_survive_a_change_of_the_database_engine),
         test!(Soak, lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is),
         test!(Soak, lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes),
+        test!(Ci, lost_metadata::a_first_proof_deletes_nothing_on_a_guess),
         test!(Ci, refused::bad_input_gets_one_clear_sentence_and_launches_nothing),
         test!(Ci, renamed::renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning),
         test!(Ci, a_node_may_stop_only_while_the_others_carry_the_cluster),
@@ -225,8 +226,14 @@ impl Fixture {
     }
 }
 
-/// This program as `garage-holdfast`, with an empty environment.
+/// This program as `garage-holdfast`, with an empty environment. A first proof is confirmed.
 fn bare(name: &str) -> Command {
+    let mut command = unconfirmed(name);
+    command.args((name == "verify").then_some("--yes"));
+    command
+}
+
+fn unconfirmed(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.arg(name).env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command

@@ -38,6 +38,7 @@ async fn prove(fixture: Fixture) -> Result<(), Error> {
     let mut verify = Command::new(operator_program())
         .args([
             "verify",
+            "--yes",
             "--nodes",
             &fixture.garages.addresses(),
             "--config",

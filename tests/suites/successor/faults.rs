@@ -171,3 +171,37 @@ pub async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Be
     site.has_members(&[&third]).await?;
     site.read_back().await
 }
+
+pub async fn every_block_is_read_on_request_and_after_a_restart_without_fsync(bed: Arc<Bed>) -> TestResult {
+    let mut declared = site("read", 2, 2);
+    declared.spec["storage"]["dataFsync"] = false.into();
+    let site = Fixture::idle(&bed, declared).await?;
+    let is_read = async |member: &str, cause: &str| {
+        site.reports(cause).await?;
+        let is_stopped = |cluster: &serde_json::Value| {
+            let removal = &cluster["status"]["memberRemoval"]["current"];
+            removal["member"] == member && ["Stopping", "Cleaning"].iter().any(|it| removal["phase"] == *it)
+        };
+        let cluster = site.until("the member is stopped", is_stopped).await?;
+        assert_eq!(condition(&cluster, "ContentVerified")["status"], "True");
+        site.admin.wait_for("replace-disk").await
+    };
+    let request = async |member: &str, option: &str| {
+        let node = site.admin.site.claim_member(&bed, member).await?.node;
+        site.add_volumes(&node, "second", claims::CLASS).await?;
+        let identity = site.admin.site.identity(&bed, member).await?;
+        site.apply(json!({REQUEST: format!("{member}/{identity}{option}")})).await
+    };
+
+    request(MEMBER, "").await?;
+    site.removal_of(MEMBER, &["Moving"]).await?;
+    let other = bed.agent(&site.admin.site.claim_member(&bed, "site-a-storage-1").await?.node)?;
+    other.power_off().await;
+    other.power_on();
+    is_read(MEMBER, "may have lost power").await?;
+
+    request("site-a-storage-1", " content").await?;
+    is_read("site-a-storage-1", "the request asks for that").await?;
+    site.has_members(&[SUCCESSOR, "site-a-storage-1-cycle"]).await?;
+    eventually("every object is read", async || site.read_back().await).await
+}

@@ -3,6 +3,7 @@
 mod faults;
 mod fixture;
 mod single_steps;
+pub mod transit;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ pub fn suite() -> Suite {
             ),
             test!(Soak, faults::the_manual_turns_back_from_a_successor_that_dies_with_the_role),
             test!(Soak, faults::objects_that_are_deleted_during_a_handover_lose_no_data),
+            test!(Soak, faults::every_block_is_read_on_request_and_after_a_restart_without_fsync),
             test!(Soak, single_steps::the_manual_replaces_the_only_member_of_a_pool),
             test!(Soak, single_steps::the_manual_replaces_a_hand_written_member),
         ],
@@ -102,8 +104,26 @@ pub async fn the_only_member_moves_to_another_class_on_its_node_after_one_apply(
         "{ready}"
     );
     site.wipe(node, FIRST)?;
+    Box::pin(cancel_while_checks_are_queued(&site, node)).await?;
     site.finish().await?;
     site.admin.kubectl("delete garagecluster site-a").await.map(drop)
+}
+
+/// Cancels a second replacement while the member has a check queued for each block. The suite `transit` waits until those are due.
+async fn cancel_while_checks_are_queued(site: &Fixture, node: &str) -> TestResult {
+    let identity = site.admin.site.identity(&site.admin.bed, SUCCESSOR).await?;
+    site.add_volumes(node, "cancelled", "ssd").await?;
+    site.apply(json!({"rebuild": "to-ssd", REQUEST: format!("{SUCCESSOR}/{identity} content")})).await?;
+    site.removal_of(SUCCESSOR, &["Settling", "Moving"]).await?;
+    site.apply(json!({"rebuild": "to-ssd"})).await?;
+    site.removal_of("site-a-storage-0-cycle-cycle", &["Moving", "Verifying"]).await?;
+    let transit = &site.admin.site.get(&site.admin.bed.client).await?.data["status"]["blockTransit"];
+    assert_eq!(
+        [&transit["storageNodeIds"], &transit["cleared"]["nodeIds"]],
+        [&json!([identity]); 2],
+        "{transit}"
+    );
+    Ok(())
 }
 
 async fn with_one_copy_a_member_is_replaced_again_and_again(bed: Arc<Bed>) -> TestResult {

@@ -1813,6 +1813,63 @@ spec:
               blockErrors:
                 format: int32
                 type: integer
+              blockTransit:
+                properties:
+                  assignment:
+                    type: string
+                  cleared:
+                    properties:
+                      at:
+                        format: date-time
+                        type: string
+                      nodeIds:
+                        items:
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        type: array
+                      proofAfter:
+                        format: date-time
+                        type: string
+                    required:
+                    - at
+                    - nodeIds
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  layoutVersion:
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  senders:
+                    items:
+                      properties:
+                        nodeId:
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        since:
+                          format: date-time
+                          type: string
+                        stage:
+                          enum:
+                          - Tables
+                          - Blocks
+                          - Done
+                          type: string
+                      required:
+                      - nodeId
+                      - stage
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  storageNodeIds:
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                required:
+                - assignment
+                - layoutVersion
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               buildInfo:
                 properties:
                   version:
@@ -2357,6 +2414,8 @@ spec:
                       proofAfter:
                         format: date-time
                         type: string
+                      readsContent:
+                        type: boolean
                       remaining:
                         format: int64
                         type: integer
@@ -2366,6 +2425,13 @@ spec:
                       skippedAt:
                         format: date-time
                         type: string
+                      uncleanStopAt:
+                        format: date-time
+                        type: string
+                      unsyncedReceivers:
+                        additionalProperties:
+                          type: string
+                        type: object
                     required:
                     - garageNode
                     - member
@@ -7300,6 +7366,76 @@ spec:
                 description: The number of blocks with resync errors. Set only if every storage node responded.
                 format: int32
                 type: integer
+              blockTransit:
+                description: The nodes that may still have blocks to hand over after a layout change.
+                properties:
+                  assignment:
+                    description: A digest of what decides which node stores which partition in that version.
+                    type: string
+                  cleared:
+                    description: Set from the time at which the operator clears a resync queue until a proof has checked every block again.
+                    properties:
+                      at:
+                        description: When the last of them was cleared.
+                        format: date-time
+                        type: string
+                      nodeIds:
+                        description: Their nodes, sorted.
+                        items:
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        type: array
+                      proofAfter:
+                        description: A proof must start at or after this time. While it is unset, no proof runs.
+                        format: date-time
+                        type: string
+                    required:
+                    - at
+                    - nodeIds
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  layoutVersion:
+                    description: The layout version that was observed last.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  senders:
+                    description: The nodes that may have lost partitions, sorted by node ID.
+                    items:
+                      description: A node that may have lost partitions.
+                      properties:
+                        nodeId:
+                          description: The node's identity.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        since:
+                          description: In `Tables`, since when its table sync has been idle. After that, when it had sent all references.
+                          format: date-time
+                          type: string
+                        stage:
+                          description: What it is handing over.
+                          enum:
+                          - Tables
+                          - Blocks
+                          - Done
+                          type: string
+                      required:
+                      - nodeId
+                      - stage
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  storageNodeIds:
+                    description: The nodes with a storage role in that version, sorted.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                required:
+                - assignment
+                - layoutVersion
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               buildInfo:
                 description: The running Garage build.
                 properties:
@@ -7987,6 +8123,9 @@ spec:
                         description: Only a proof that started at or after this time counts.
                         format: date-time
                         type: string
+                      readsContent:
+                        description: The request asks for a proof of content.
+                        type: boolean
                       remaining:
                         description: The rows or blocks that it has yet to hand over.
                         format: int64
@@ -7999,6 +8138,15 @@ spec:
                         description: When the operator last asked Garage to skip the dead identity.
                         format: date-time
                         type: string
+                      uncleanStopAt:
+                        description: When one of those was last found to have restarted, or to have run unobserved.
+                        format: date-time
+                        type: string
+                      unsyncedReceivers:
+                        additionalProperties:
+                          type: string
+                        description: The process of each other member that receives its data without fsync, by node ID.
+                        type: object
                     required:
                     - garageNode
                     - member

@@ -6,6 +6,8 @@ mod request;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +72,15 @@ pub struct Removal {
     pub remaining: Option<i64>,
     /// When `remaining` was last recorded.
     pub last_progress_at: Option<Time>,
+    /// The process of each other member that receives its data without fsync, by node ID.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, String>")]
+    pub unsynced_receivers: BTreeMap<NodeId, String>,
+    /// When one of those was last found to have restarted, or to have run unobserved.
+    pub unclean_stop_at: Option<Time>,
+    /// The request asks for a proof of content.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_content: bool,
 }
 
 /// The phases of a removal, in order.
@@ -139,6 +150,12 @@ impl Removal {
     /// The earliest start of the proof that it needs now.
     pub fn needed_proof(&self) -> Option<Time> {
         self.proof_after.filter(|_| self.phase.is_under_way())
+    }
+
+    /// D17: the earliest start of the proof of content that it needs. One that was requested begins after the handover.
+    pub fn needed_content(&self) -> Option<Time> {
+        let requested = self.proof_after.filter(|_| self.reads_content);
+        requested.max(self.unclean_stop_at).filter(|_| self.phase.is_under_way())
     }
 
     /// The member; `None` if the record names none.

@@ -270,6 +270,16 @@ impl Record {
         differs.into_iter().find_map(|(option, differs)| differs.then_some(option))
     }
 
+    /// Whether a proof of content can still precede the stop of the member.
+    pub fn may_read_content(&self) -> bool {
+        let steps = if self.successor.is_some() {
+            &[Step::NewDisks, Step::Add, Step::Move][..]
+        } else {
+            &[Step::Verify]
+        };
+        steps.contains(&self.step)
+    }
+
     /// This replacement with the options of its request, or why it can no longer follow them.
     pub fn amended(&self, request: &DiskRequest) -> Result<Self, String> {
         // New claims that wait for a Node can still be sent to another one.
@@ -288,9 +298,10 @@ impl Record {
                 "--{option} does not apply, because this is the turn of {} in a rolling rebuild",
                 self.member
             )),
-            _ if request.content && !self.content && self.step != Step::Verify => Err(format!(
-                "--content reads the other copies while {} still runs, but its hold is already requested",
-                self.member
+            _ if request.content && !self.content && !self.may_read_content() => Err(format!(
+                "--content reads the other copies while {} still runs, but its {} is already requested",
+                self.member,
+                if self.successor.is_some() { "stop" } else { "hold" }
             )),
             _ if request.to_node.is_some()
                 && request.new != Selection::All

@@ -382,6 +382,9 @@ table! {
         WaitingForLayoutSync False Waiting
             "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
             "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
+        WaitingForData False Waiting
+            "A change of the layout waits, because it could destroy blocks that the last one is still moving."
+            "Keep every member running. The change follows automatically; see 'A layout change waits' in the manual.";
         WaitingForPreviousNodeLocalPoolPod False Waiting
             "An older Pod of the pool still uses the directory on that Node."
             "Wait for the Pod to terminate. A Pod on a dead Node remains until the Node is removed.";
@@ -912,6 +915,9 @@ table! {
         WaitingForLayout False Waiting
             "The layout is still changing, or another client has staged changes."
             "Wait, or apply or revert the staged changes. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the manual.";
+        WaitingForData False Waiting
+            "The removal waits, because it could destroy blocks that the last layout change is still moving."
+            "Keep every member running. The removal begins automatically; see 'A layout change waits' in the manual.";
         MemberDown False Waiting
             "The member is down and may still have data to hand over."
             "Start it again. Only if its disk is lost, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";

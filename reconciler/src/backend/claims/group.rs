@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::operations::replace_disk::successor::is_named_for;
+use holdfast_crds::operations::replace_disk::successor::{is_named_for, is_successor_name};
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::resources::v1beta2::{GarageCluster, StorageTier};
 use holdfast_crds::storage::claims::{
@@ -30,6 +30,12 @@ use crate::site::resources::owners::{self, is_ours};
 pub(super) const LIMIT: usize = 50;
 /// The fields of a generated spec that are removed when the cluster no longer has them.
 const OPTIONAL: [&str; 5] = ["tags", "zoneFrom", "network", "env", "envFrom"];
+
+/// A setting of the storage tier.
+type Setting = fn(&StorageTier) -> Option<bool>;
+/// The fields of a GarageNode's `storage` that make Garage call fsync, with those of the tier.
+const FSYNC: [(&str, Setting); 2] =
+    [("metadataFsync", |tier| tier.metadata_fsync), ("dataFsync", |tier| tier.data_fsync)];
 
 /// The slot that a generated GarageNode fills. garage-operator fills a slot under another name after it replaced a member.
 pub(super) fn slot(record: &Record) -> &str {
@@ -162,6 +168,9 @@ pub(crate) fn plan(
                 if let Some(member) = known.iter().find(|it| it.garage_node == name) {
                     spec.insert("storage".into(), wanted.storage_with(&member.existing_claims));
                 }
+                if is_shared && is_successor_name(name) {
+                    keep_fsync(&mut spec, |_| true);
+                }
                 actions.push(create(site, label::TIER_STORAGE, place, name, &spec.into()));
             }
             continue;
@@ -172,6 +181,10 @@ pub(crate) fn plan(
         }
         let mut spec = wanted.spec(site, tier, ordinal, &record.name);
         spec.insert("storage".into(), wanted.storage_of(record));
+        let is_refused =
+            |field: &str| !is_shared && FSYNC.iter().any(|(it, of)| *it == field && of(tier) == Some(false));
+        let has = |field: &str| is_successor_name(name) && record.value["spec"]["storage"][field] == true;
+        keep_fsync(&mut spec, |field| has(field) && !is_refused(field));
         if forbidden.is_some() {
             spec.retain(|key, _| key != "storage" && key != "capacity");
         } else if wanted.exceeds_grant(view, record) {
@@ -183,6 +196,15 @@ pub(crate) fn plan(
             &spec.into(),
             &OPTIONAL,
         ));
+    }
+}
+
+/// A11: turns these fsync settings on in the spec of a successor. It keeps them after its handover unless the site turns them off,
+/// because a change would restart a member that the site cannot spare.
+fn keep_fsync(spec: &mut Map<String, Value>, is_kept: impl Fn(&str) -> bool) {
+    let Some(storage) = spec.get_mut("storage") else { return };
+    for (field, _) in FSYNC.into_iter().filter(|(field, _)| is_kept(field)) {
+        storage[field] = true.into();
     }
 }
 

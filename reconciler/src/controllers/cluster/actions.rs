@@ -73,8 +73,7 @@ pub(super) async fn perform(
         Box::pin(evidence_io::launch(shared, live, evidence, &clients, memory)).await?;
         acted = true;
     }
-    let launches = if is_stored { proof.actions.as_slice() } else { &[] };
-    acted |= on_site(shared, observation, live, site, launches, proof.redundancy.as_ref(), memory).await?;
+    acted |= on_site(shared, observation, live, site, Some(proof).filter(|_| is_stored), memory).await?;
     if is_stored {
         acted |= Box::pin(replace_disk_io::act(shared, live, disk, &mut memory.replace_disk, places)).await?;
     }
@@ -86,16 +85,19 @@ pub(super) async fn perform(
     Ok(acted || !site.recovered.is_empty())
 }
 
-/// Performs the site's actions and then at most one launch. Returns whether their effects must be observed soon.
+/// Performs the site's actions and then at most one launch of the proof. Returns whether their effects must be observed soon.
+///
+/// `stored` is `None` unless the status of this reconcile is stored. No repair is launched then.
 pub(super) async fn on_site(
     shared: &Shared,
     observation: &Observation,
     live: &Live,
     site: &SitePlan,
-    launches: &[Action],
-    redundancy: Option<&Redundancy>,
+    stored: Option<&proof::ProofDecision>,
     memory: &mut Memory,
 ) -> Result<bool, Error> {
+    let launches = stored.map_or(&[][..], |proof| &proof.actions);
+    let redundancy = stored.and_then(|proof| proof.redundancy.as_ref());
     memory.pool.refused.clear();
     if site.actions.is_empty() && launches.is_empty() {
         return Ok(false);
@@ -107,6 +109,9 @@ pub(super) async fn on_site(
         None
     };
     for (index, action) in site.actions.iter().enumerate() {
+        if stored.is_none() && matches!(action, Action::LaunchRepair { .. }) {
+            continue;
+        }
         let outcome = shared.context.perform(action, &clients).await?;
         if let Outcome::NotExecuted(Refusal::Denied { target, message }) = &outcome {
             let why = if target.starts_with(Kind::Secret.as_str()) {

@@ -130,8 +130,15 @@ async fn leave_layout(shared: &Shared, live: &Live, memory: &mut Memory, now: Ti
     let (mut observation, failed, pages) =
         observe(shared, live.cluster.clone(), None, now.timestamp(), memory).await;
     let gateways = read_gateways(shared, live, &mut observation, None, memory, now).await;
-    let reads =
-        Reads { observation, failed, pages, factor: FactorInput::default(), federation: None, gateways };
+    let reads = Reads {
+        observation,
+        failed,
+        pages,
+        factor: FactorInput::default(),
+        transit: None,
+        federation: None,
+        gateways,
+    };
     let (plan, parts) =
         needs::resolve(shared, &reads.input(shared, live, memory, now.timestamp()), decision::on_deletion)
             .await?;

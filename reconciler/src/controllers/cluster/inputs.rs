@@ -1,5 +1,6 @@
 //! Everything that a reconcile reads before it decides.
 
+use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -17,12 +18,14 @@ use crate::decision::gateways::{self, GatewayInput};
 use crate::garage::Pages;
 use crate::observe::{FailedReads, Observation};
 use crate::operations::federation::Survey;
+use crate::operations::transit;
 
 pub(super) struct Reads {
     pub(super) observation: Observation,
     pub(super) failed: FailedReads,
     pub(super) pages: Pages,
     pub(super) factor: FactorInput,
+    pub(super) transit: Option<BlockTransit>,
     pub(super) federation: Option<Reports>,
     pub(super) gateways: Option<GatewayReads>,
 }
@@ -49,7 +52,12 @@ impl Reads {
         let survey = federation.as_ref().map(|it| &it.survey);
         let gateways =
             Box::pin(read_gateways(shared, live, &mut observation, survey, memory, Time::new(now))).await;
-        Self { observation, failed, pages, factor, federation, gateways }
+        // Another operator makes the layout changes of members that this one does not run.
+        let runs_members = shared.settings.pools.manage && live.cluster.spec.storage.is_some();
+        let transit = runs_members
+            .then(|| transit::observe(&mut observation, &memory.pool, &shared.timings(), Time::new(now)))
+            .flatten();
+        Self { observation, failed, pages, factor, transit, federation, gateways }
     }
 
     pub(super) fn input<'a>(
@@ -70,6 +78,7 @@ impl Reads {
             guards: memory.guards.clone(),
             snapshots: memory.copies.now(),
             factor: &self.factor,
+            transit: self.transit.as_ref(),
             federation: self.federation.as_ref().map(|it| FederationInput {
                 survey: &it.survey,
                 probes: &memory.remote.probes,

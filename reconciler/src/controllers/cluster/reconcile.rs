@@ -97,7 +97,7 @@ pub(super) async fn run(
     if let Some(why) = &observation.kubernetes.unread {
         // Only the budgets and the retention of claims were decided.
         if !memory.may_not_act(now) {
-            actions::on_site(shared, observation, &live, &decision.plans.site, &[], None, memory).await?;
+            actions::on_site(shared, observation, &live, &decision.plans.site, None, memory).await?;
         }
         return Err(Error::Load(why.clone()));
     }

@@ -7,6 +7,7 @@ mod federated;
 mod ready;
 mod single;
 mod successors;
+mod transit;
 
 use holdfast_crds::reports::conditions::ConditionType;
 use serde_json::Value;

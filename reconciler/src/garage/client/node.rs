@@ -47,6 +47,13 @@ impl Client {
         Multi(wire::multi(&body, TableSizes::from_statistics)?).into_one(node)
     }
 
+    /// `GetBlockInfo`, which succeeds only if the node's own table has a reference to the block, deleted or not.
+    pub async fn find_block(&self, node: NodeId, hash: &str) -> Result<(), Error> {
+        let (path, block) = (format!("GetBlockInfo?node={node}"), serde_json::json!({ "blockHash": hash }));
+        let body = self.call(Method::POST, &path, Some(&block), self.http.deadlines.read).await?;
+        Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
+    }
+
     /// The rows of the tables that gateways have too, from the same call.
     pub(crate) async fn full_table_rows(&self, node: NodeId) -> Result<Vec<u64>, Error> {
         let path = format!("GetNodeStatistics?node={node}");

@@ -69,6 +69,7 @@ impl Client {
         let kind = match kind {
             RepairKind::Tables => "tables",
             RepairKind::Blocks => "blocks",
+            RepairKind::ClearQueue => "clearResyncQueue",
         };
         self.launch(node, json!(kind)).await
     }

@@ -26,6 +26,8 @@ use crate::operations::proof::{Due, Facts, Timings};
 pub struct Input<'a> {
     /// The token of the request.
     pub token: Option<&'a str>,
+    /// A proof that started before this time starts again.
+    pub needed_since: Option<Time>,
     /// The observation, or what did not answer.
     pub facts: Result<&'a Facts<'a>, &'a str>,
     /// The health records of this observation.
@@ -64,7 +66,11 @@ pub fn due(token: Option<&str>, record: Option<&ContentProof>, now: Time) -> Opt
 
 /// Advances the scrubs. `previous` is the stored record.
 pub fn step(input: &Input<'_>, previous: Option<&ContentProof>) -> Step {
-    let is_requested = |record: &&ContentProof| Some(record.request_token.as_str()) == input.token;
+    // A time in the future would restart the scrubs until the clock has reached it.
+    let since = input.needed_since.filter(|since| *since <= input.now);
+    let is_requested = |record: &&ContentProof| {
+        Some(record.request_token.as_str()) == input.token && Some(record.started_at) >= since
+    };
     let Some(mut record) = previous.filter(is_requested).cloned() else {
         let running = previous.and_then(|record| record.current.as_ref());
         let record = input.token.map(|token| ContentProof {

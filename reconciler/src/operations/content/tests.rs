@@ -14,6 +14,7 @@ use crate::testing::sim::garage::identity;
 struct Run {
     scene: Scene,
     token: Option<&'static str>,
+    needed_since: Option<Time>,
     stored: String,
     /// The proof of redundancy, which is valid from the beginning.
     proof: Verification,
@@ -37,6 +38,7 @@ impl Run {
         Self {
             scene,
             token: Some("one"),
+            needed_since: None,
             stored: "null".to_owned(),
             proof,
             condition: None,
@@ -66,6 +68,7 @@ impl Run {
         let facts = facts.as_ref().map_err(String::as_str);
         let input = Input {
             token: self.token,
+            needed_since: self.needed_since,
             facts,
             health,
             databases: &self.databases,
@@ -142,6 +145,19 @@ fn the_nodes_are_scrubbed_one_at_a_time_and_only_a_later_proof_of_redundancy_com
     run.says(Reason::Verified, "the content of every block was read");
     assert_eq!(run.condition.as_ref().unwrap().message.matches("1 corrupt block").count(), 2);
     assert_eq!((run.step(5), run.due, run.obstacle(0)), (None, None, None));
+}
+
+#[test]
+fn a_proof_that_began_before_it_was_needed_starts_again_once() {
+    let (mut run, node) = Run::started();
+    run.finish(node);
+    run.says(Reason::Verified, "the content of every block was read");
+    run.needed_since = Some(run.scene.now);
+    let (node, _) = run.step(5).unwrap();
+    let started_at = run.record().unwrap().started_at;
+    run.finish(node);
+    run.says(Reason::Verified, "the content of every block was read");
+    assert!(Some(started_at) > run.needed_since && run.record().unwrap().started_at == started_at);
 }
 
 #[test]

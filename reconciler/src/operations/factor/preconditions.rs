@@ -7,7 +7,7 @@ use holdfast_crds::storage::placement::Locations;
 
 use super::facts::{Facts, Member};
 use crate::observe::{Core, Role, evaluate};
-use crate::operations::conflicts;
+use crate::operations::{conflicts, layout_change};
 use crate::site::updates::upgrade;
 
 /// Why the change does not begin.
@@ -80,6 +80,7 @@ fn is_steady(facts: &Facts<'_>, core: &Core, running: &[(&Member, NodeId)]) -> R
     facts.layout().ok_or("the site has no layout yet")?;
     evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why))?;
     facts.check_connected(running)?;
+    layout_change::check_at_rest(facts.garage.transit.as_ref()).map_err(|withheld| withheld.why)?;
     for (member, id) in running {
         if let Some(why) = &member.obstacle {
             return Err(why.clone());

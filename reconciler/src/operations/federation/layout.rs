@@ -12,9 +12,15 @@ use crate::act::Action;
 use crate::observe::{Observation, Role, evaluate};
 use crate::operations::maintenance::ServiceStep;
 use crate::operations::maintenance::refill::{NewProcess, swap};
+use crate::operations::transit::cleared_node;
 
 const fn is_about_layout(action: &Action) -> bool {
     action.changes_roles() || matches!(action, Action::SkipDeadNodes { .. })
+}
+
+/// T4: a queue is cleared only for a new version, so that waits whenever the version would.
+pub(crate) const fn needs_turn(action: &Action) -> bool {
+    action.changes_roles() || cleared_node(action).is_some()
 }
 
 /// Why this site may not change a role now.
@@ -53,7 +59,7 @@ pub(crate) struct Guarded {
 
 impl Guarded {
     pub(crate) const fn permits(&self, action: &Action) -> bool {
-        self.waits.is_none() || !action.changes_roles()
+        self.waits.is_none() || !needs_turn(action)
     }
 
     /// The part of a planned hold or replacement that this site performs itself.
@@ -146,5 +152,22 @@ pub(super) fn serve(
     match step {
         Ok(step) if step.why.0 != IdentityReplacedReason::SettlingBlocked => Ok(step.actions),
         Ok(swap::SwapStep { why: (_, why), .. }) | Err((_, why)) => Err(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_crds::ids::NodeId;
+
+    use super::*;
+    use crate::act::RepairKind;
+
+    #[test]
+    fn no_queue_is_cleared_for_a_version_that_waits_for_the_turn() {
+        let clear = Action::LaunchRepair { node: NodeId::from_bytes([1; 32]), kind: RepairKind::ClearQueue };
+        assert!(Guarded::default().permits(&clear));
+        assert!(
+            !Guarded { waits: Some("site-b has the turn".to_owned()), ..Guarded::default() }.permits(&clear)
+        );
     }
 }

@@ -20,6 +20,7 @@ use crate::act::Action;
 use crate::backend;
 use crate::garage::{FULL_TABLES, Worker, WorkerState};
 use crate::observe::{Core, GarageView, Role, StagedChange, evaluate};
+use crate::operations::layout_change;
 use crate::operations::maintenance::refill::several;
 use crate::site::runtime::layout::{of_members, unsettled};
 
@@ -230,7 +231,14 @@ impl Facts<'_> {
         let (mut garage, own) = (self.garage.clone(), recorded_identities(view));
         garage.other_sites.nodes.extend(roles.keys().filter(|id| !own.contains(id)));
         several::check(&garage, self.core, factor, lost, &changes).map_err(|(_, why)| why)?;
-        Ok(Action::change_layout(self.core.answering, self.core.layout.version, changes.clone(), changes))
+        layout_change::plan(
+            self.garage.transit.as_ref(),
+            self.core,
+            self.core.answering,
+            changes.clone(),
+            changes,
+        )
+        .map_err(|withheld| withheld.why)
     }
 
     /// Lets the version settle without the lost nodes.

@@ -33,6 +33,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 pub(crate) use self::connect::{Attempts, Dial};
 pub(crate) use self::external::{are_dormant, join};
+pub(crate) use self::layout::needs_turn;
 use self::probe::Probe;
 use self::report::Findings;
 pub(crate) use self::reports::Write;

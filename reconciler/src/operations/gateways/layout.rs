@@ -6,6 +6,7 @@ use super::facts::Storage;
 use crate::act::Action;
 use crate::garage::{Role, StagedChange};
 use crate::observe::evaluate::{self, Unsettled};
+use crate::operations::layout_change;
 use crate::site::runtime::layout::{describe, unsettled};
 
 pub(super) enum Next {
@@ -43,8 +44,10 @@ pub(super) fn next(
         return Next::Waits(why.to_string());
     }
     let at = storage.views.keys().next().copied();
+    // The roles of gateways move no partition, whatever is in transit.
     let apply = |changes: Vec<StagedChange>| {
-        Next::Act(Action::change_layout(at, layout.version, changes.clone(), changes))
+        layout_change::plan(None, core, at, changes.clone(), changes)
+            .map_or_else(|withheld| Next::Waits(withheld.why), Next::Act)
     };
 
     let is_left_over = |it: &StagedChange| {

@@ -28,6 +28,7 @@ pub fn after_launch(written: &Redundancy, action: &Action, outcome: LaunchOutcom
     let stage = match kind {
         RepairKind::Tables => NodeStage::Tables,
         RepairKind::Blocks => NodeStage::Blocks,
+        RepairKind::ClearQueue => return next,
     };
     if v.current_node_id != Some(*node) || e.node_stage != Some(stage) {
         return next;

@@ -48,6 +48,8 @@ pub struct Timings {
     pub steady: i64,
     /// The minimum time between an automatic proof and the next one that an outage starts.
     pub outage_gap: i64,
+    /// After this time, a change of a database is on its disk even without fsync. Linux writes it back within 35 s.
+    pub writeback: i64,
 }
 
 impl Timings {
@@ -80,6 +82,7 @@ impl Timings {
             leaves: 20,
             steady: 5,
             outage_gap: 10,
+            writeback: 3,
         }
     }
 }
@@ -108,6 +111,7 @@ impl Default for Timings {
             leaves: 150,
             steady: 900,
             outage_gap: 6 * 3600,
+            writeback: 60,
         }
     }
 }

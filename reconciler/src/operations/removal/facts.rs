@@ -11,7 +11,7 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 use super::heir::Heir;
-use super::{Check, Facts, Proof, member};
+use super::{Check, Facts, Proof, member, receivers};
 use crate::observe::{GarageView, Observation};
 use crate::operations::conflicts;
 use crate::operations::maintenance::Input;
@@ -62,6 +62,8 @@ pub(super) fn read<'a>(
     let busy = conflicts::conflicting_except_removal(kubernetes).map(|busy| busy.what);
     let busy = busy.or_else(|| kubernetes.cluster.factor_change_under_way().map(FactorChange::describe));
     let heir = current.member_name().and_then(|member| cluster.partner_of(&member));
+    let (processes, unsynced) = receivers::read(kubernetes, input.memory);
+    let replacement = cluster.disk_replacement().filter(|it| it.successor.is_some());
     Facts {
         now,
         timings: context.timings,
@@ -87,6 +89,10 @@ pub(super) fn read<'a>(
             .collect(),
         database: databases.clone().find(|it| Some(it.node_id) == current.node_id).cloned(),
         suspects: databases.filter(|it| it.suspected_loss.is_some()).map(|it| it.node_id).collect(),
+        unsynced,
+        processes,
+        reads_content: replacement.is_some_and(|it| it.content && it.member.to_string() == current.member),
+        content: cluster.content_proof(),
         proof: Proof::of(input.proof, garage),
         member: member::read(input, current, own, heir.is_some()),
         heir: heir.map(|name| Heir::read(input, &name)),

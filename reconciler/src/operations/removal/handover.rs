@@ -9,9 +9,10 @@ use holdfast_crds::reports::conditions::RemovalReason as Reason;
 use holdfast_crds::text::units::count;
 
 use super::preconditions::nodes_up;
-use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, is_lost, receivers};
 use crate::observe::{Core, evaluate};
 use crate::operations::proof::Workers;
+use crate::operations::transit;
 use crate::site::runtime::layout::unsettled;
 
 const VERIFYING: &str = "the remaining nodes are being proven; FullyReplicated shows the progress";
@@ -57,9 +58,9 @@ fn left(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<Left, Waits> {
     Ok(Left::Blocks { queue: queue.saturating_add(deferred), is_due: !workers.resync.nothing_due() })
 }
 
-/// Whether every block has had its turn. The queue is filled a moment after the tables are emptied.
+/// Whether every block has had its turn.
 fn has_offered_all(facts: &Facts<'_>, removal: &Removal, queue: i64, is_due: bool) -> bool {
-    let wait = if queue == 0 { facts.timings.findings } else { facts.timings.quiet_min };
+    let wait = transit::handover_delay(facts.timings, queue);
     !is_due && removal.emptied_at.is_some_and(|at| facts.now.seconds_since(at) >= wait)
 }
 
@@ -145,6 +146,7 @@ pub(super) fn proven(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Resul
     if let Some(why) = unsettled(core) {
         return Err((Reason::WaitingForLayout, why));
     }
+    receivers::check_content(facts, removal)?;
     match facts.proof.verified.zip(removal.proof_after) {
         Some(((version, started), after)) if version == core.layout.version && started >= after => Ok(()),
         _ if facts.proof.is_stuck => Err((

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use super::preconditions::{STAGED_BY_ANOTHER, is_anything_staged, nodes_up};
 use super::{Facts, RemovalStep, Waits, layout};
-use crate::act::{Action, is_exactly_staged};
+use crate::act::is_exactly_staged;
 use crate::backend::SiteState;
 use crate::observe::{Core, Role, StagedChange, evaluate};
 use crate::operations::maintenance::Input;
@@ -84,5 +84,5 @@ pub(super) fn drop_gateway(
     }
     let at = evaluate::storage_nodes(core).next();
     let step = RemovalStep::keep(removal, Reason::Settling, "its gateway role is being removed");
-    Ok(Some(step.with(Action::change_layout(at, core.layout.version, change.clone(), change))))
+    Ok(Some(layout::with_version(facts, core, removal, step, at, change)))
 }

@@ -6,9 +6,10 @@ use holdfast_crds::reports::conditions::RemovalReason as Reason;
 use holdfast_crds::text::units::count;
 
 use super::preconditions::{self, is_anything_staged};
-use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, heir, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, has_recent_progress, heir, is_lost, receivers};
 use crate::act::Action;
-use crate::observe::{Core, evaluate};
+use crate::observe::{Core, StagedChange, evaluate};
+use crate::operations::layout_change::{self, Withheld};
 use crate::operations::proof;
 use crate::site::runtime::layout::unsettled;
 
@@ -26,7 +27,45 @@ pub(super) fn begin(
     id: NodeId,
 ) -> Result<RemovalStep, Waits> {
     preconditions::check(facts, core, removal, id)?;
-    Ok(RemovalStep::keep(&enter(removal, Phase::Applying, facts.now), Reason::Applying, APPLYING))
+    if let Some(step) = await_transit(facts, core, removal, id)? {
+        return Ok(step);
+    }
+    let mut next = enter(removal, Phase::Applying, facts.now);
+    next.unsynced_receivers = receivers::unsynced(facts, removal);
+    // D17: if the role is gone already, the handover has been running unobserved.
+    let is_unobserved = !facts.has_role(core, id) && !next.unsynced_receivers.is_empty();
+    next.unclean_stop_at = is_unobserved.then_some(facts.now);
+    Ok(RemovalStep::keep(&next, Reason::Applying, APPLYING))
+}
+
+/// T1: the step of a removal whose version must wait for the blocks of an earlier one.
+fn await_transit(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<Option<RemovalStep>, Waits> {
+    let change = preconditions::change(facts, core, id)?;
+    let checked = layout_change::check(facts.garage.transit.as_ref(), core, &change);
+    Ok(checked.err().map(|withheld| waiting(removal, withheld)))
+}
+
+fn waiting(removal: &Removal, withheld: Withheld) -> RemovalStep {
+    let reason = if withheld.is_stuck { Reason::WaitingForLayout } else { Reason::WaitingForData };
+    RemovalStep::waiting(removal, reason, &withheld.why).with(withheld.clears)
+}
+
+/// Adds to a step the actions that apply a version with these changes, unless that has to wait.
+pub(super) fn with_version(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    step: RemovalStep,
+    at: Option<NodeId>,
+    changes: Vec<StagedChange>,
+) -> RemovalStep {
+    layout_change::plan(facts.garage.transit.as_ref(), core, at, changes.clone(), changes)
+        .map_or_else(|withheld| waiting(removal, withheld), |actions| step.with(actions))
 }
 
 /// What became of earlier calls is read from the roles.
@@ -79,6 +118,9 @@ pub(super) fn apply(
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
     if facts.is_federated() {
+        if let Some(step) = await_transit(facts, core, removal, id)? {
+            return Ok(step);
+        }
         // D15.
         let why = format!(
             "the site is ready, but in a federation you remove the role yourself. In a member of the Writer, run `garage layout remove \
@@ -88,13 +130,8 @@ pub(super) fn apply(
         return Err((Reason::Stalled, why));
     }
     let at = evaluate::storage_nodes(core).find(|other| *other != id).or(Some(id));
-    let staged = preconditions::change(facts, core, id)?;
-    Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with(Action::change_layout(
-        at,
-        version,
-        staged.clone(),
-        staged,
-    )))
+    let step = RemovalStep::keep(removal, Reason::Applying, APPLYING);
+    Ok(with_version(facts, core, removal, step, at, preconditions::change(facts, core, id)?))
 }
 
 /// D13: a member that restarts with an empty database lets the layout settle, and the others never learn what it had.

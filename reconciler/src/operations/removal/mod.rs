@@ -1,4 +1,4 @@
-//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D16 are in
+//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D17 are in
 //! `docs/src/rules/removal.md`.
 //!
 //! ```text
@@ -18,6 +18,7 @@ mod heir;
 mod layout;
 mod member;
 mod preconditions;
+mod receivers;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
+use holdfast_crds::operations::content::ContentProof;
 use holdfast_crds::operations::removal::fit::Disk;
 use holdfast_crds::operations::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::reports::conditions::{self, RemovalReason as Reason};
@@ -77,6 +79,14 @@ struct Facts<'a> {
     suspects: BTreeSet<NodeId>,
     /// The member's database as it was recorded while it had its role.
     database: Option<DatabaseRecord>,
+    /// The process of each member that runs without `data_fsync`.
+    unsynced: BTreeMap<NodeId, String>,
+    /// The process of each member that runs.
+    processes: BTreeMap<NodeId, String>,
+    /// The request asks for a proof of content.
+    reads_content: bool,
+    /// The proof of content, as it is stored.
+    content: Option<&'a ContentProof>,
     proof: Proof,
     member: Member,
     /// The other member in its place.
@@ -146,6 +156,16 @@ impl RemovalStep {
         Self::stay(removal, reason, format!("keep the disk of {}: {why}", removal.member))
     }
 
+    /// A step that leaves the record as it is.
+    fn waiting(removal: &Removal, reason: Reason, why: &str) -> Self {
+        match removal.phase {
+            Phase::Waiting => {
+                Self::stay(removal, reason, format!("{} is not being removed yet: {why}", removal.member))
+            }
+            _ => Self::keep(removal, reason, why),
+        }
+    }
+
     fn with(self, actions: impl IntoIterator<Item = Action>) -> Self {
         Self { actions: actions.into_iter().collect(), ..self }
     }
@@ -169,12 +189,9 @@ fn step(facts: &Facts<'_>, removal: &Removal) -> RemovalStep {
     {
         return step;
     }
-    let step = advance(facts, removal).unwrap_or_else(|(reason, why)| match removal.phase {
-        Phase::Waiting => {
-            RemovalStep::stay(removal, reason, format!("{} is not being removed yet: {why}", removal.member))
-        }
-        _ => RemovalStep::keep(removal, reason, &why),
-    });
+    let removal = &receivers::follow(facts, removal);
+    let step =
+        advance(facts, removal).unwrap_or_else(|(reason, why)| RemovalStep::waiting(removal, reason, &why));
     mark_stalled(facts, step)
 }
 
@@ -248,7 +265,7 @@ fn mark_stalled(facts: &Facts<'_>, mut step: RemovalStep) -> RemovalStep {
     let waits_for_the_site = removal.phase == Phase::Waiting
         && matches!(condition.reason, Reason::WaitingForNodes | Reason::WaitingForLayout);
     if !(removal.phase.is_under_way() || waits_for_the_site)
-        || matches!(condition.reason, Reason::Verifying | Reason::Stalled)
+        || matches!(condition.reason, Reason::Verifying | Reason::Stalled | Reason::WaitingForData)
     {
         return step;
     }

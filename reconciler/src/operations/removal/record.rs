@@ -1,5 +1,7 @@
 //! Keeps `status.memberRemoval`: which requests count, which one is handled, and which members stay excluded (D1, D2, D11).
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::node::DRAIN;
 use holdfast_crds::operations::removal::{
@@ -135,6 +137,9 @@ fn current(input: &Input<'_>, record: &MemberRemoval, now: Time) -> Option<Remov
         proof_after: None,
         remaining: None,
         last_progress_at: None,
+        unsynced_receivers: BTreeMap::new(),
+        unclean_stop_at: None,
+        reads_content: false,
     })
 }
 

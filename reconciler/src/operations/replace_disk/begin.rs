@@ -237,6 +237,10 @@ pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Re
 /// W9: the write of a request with `content`, which also stores the record. `None` if the copies are already being read, or
 /// were read during this replacement. The proof of content ends with a proof of redundancy, so no other is requested.
 pub fn with_content(site: &Site, record: &Record) -> Result<Option<Plan>, Error> {
+    if record.successor.is_some() {
+        // D17: the removal has the blocks read, once the successor has them.
+        return content::check_enabled(site).map(|()| None);
+    }
     let cluster = &site.cluster;
     let scrubbed_at =
         cluster.content_proof().filter(|_| !content::is_pending(cluster)).and_then(|it| it.scrubbed_at);

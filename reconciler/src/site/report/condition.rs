@@ -47,6 +47,7 @@ const ORDER: &[PoolsReason] = &[
     PoolsReason::VolumeUnavailable,
     PoolsReason::PodRefused,
     PoolsReason::WaitingForPreviousNodeLocalPoolPod,
+    PoolsReason::WaitingForData,
     PoolsReason::WaitingForMembers,
     PoolsReason::WaitingForLayoutSync,
     PoolsReason::NotObserved,

@@ -13,6 +13,7 @@ use holdfast_crds::reports::conditions::PoolsReason;
 
 use crate::act::{Action, same_change};
 use crate::observe::{Core, Role, StagedChange, evaluate};
+use crate::operations::layout_change;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;
 use crate::site::members::member::{Member, Roster};
@@ -297,7 +298,13 @@ pub(crate) fn plan(
     if let Err(why) = evaluate::gateway_zones_fit(core, &staged, site.factor) {
         return problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, why));
     }
-    actions.extend(Action::change_layout(at, core.layout.version, missing, staged));
+    match layout_change::plan(input.observation.garage.transit.as_ref(), core, at, missing, staged) {
+        Ok(change) => actions.extend(change),
+        Err(withheld) => {
+            actions.extend(withheld.clears);
+            problems.push(Problem::new(PoolsReason::WaitingForData, withheld.why));
+        }
+    }
 }
 
 /// The advice for a storage node whose machine is permanently lost.

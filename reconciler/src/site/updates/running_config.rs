@@ -53,6 +53,12 @@ pub(crate) fn shortest_rpc_timeout(view: &KubernetesView) -> Option<i64> {
     of_pods(view).map(|(pod, _)| of(pod)).min()?
 }
 
+/// Whether a Pod is known to write its blocks with fsync.
+pub(crate) fn syncs_data(pod: &Pod, view: &KubernetesView) -> bool {
+    let text = pod.spec.as_ref().and_then(|spec| Source::of(spec)?.text(view));
+    text.and_then(|text| setting(text, "data_fsync")) == Some("true")
+}
+
 fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
     cluster.status.as_ref()?.running_config.as_ref()
 }

@@ -16,6 +16,7 @@
 //! | `replace_disk` | the request, the record and the claims of a disk replacement | no old volume is erased, no used one is started on; it ends or asks |
 //! | `rollouts` | `rollout::step` on `status.memberRollout` | never two members down at once, or lacking what was written; each gets the change |
 //! | `catch_up` | `evidence::step` and the early end of a proof | no earlier "yes" while a stop would fail clients, or while a row or a file is missing |
+//! | `transit` | `transit::follow` and `layout_change::check` | no growth, removal, successor or cancellation deletes a copy; each is applied in the end |
 //! | rotation, in `certs/src/model.rs` | the stored state, its steps, the bundles, whether a certificate still fits | what is served is trusted at every moment; a rotation ends |
 //!
 //! `cargo test --workspace --lib -- model --nocapture` prints how many states each model explored. `HOLDFAST_MODEL_FAULTS` and
@@ -33,6 +34,7 @@ mod refill;
 mod replace_disk;
 mod rollouts;
 mod sites;
+mod transit;
 mod turns;
 
 use std::fmt::Debug;

@@ -6,7 +6,7 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use crate::observe::{
     Core, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState, Partition,
-    Role, Tracker, Worker, WorkerState, ZoneRedundancy,
+    Role, Tracker, Transit, Worker, WorkerState, ZoneRedundancy,
 };
 
 /// A node with two such disks.
@@ -64,6 +64,11 @@ pub(crate) fn core(
 ) -> Core {
     let history = history(layout.version, trackers);
     Core { answering: Some(answering), health, status_layout_version: layout.version, nodes, layout, history }
+}
+
+/// For a world whose Garage has no blocks.
+pub(crate) const fn nothing_in_transit() -> Transit {
+    Transit { factor: 3, senders: BTreeMap::new() }
 }
 
 pub(crate) fn worker(

@@ -55,6 +55,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
             databases: BTreeMap::new(),
             oldest_bucket: None,
             other_sites: crate::observe::OtherSites::NONE,
+            transit: None,
             calls: 6,
         };
     };
@@ -124,6 +125,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         databases,
         oldest_bucket: None,
         other_sites: crate::observe::OtherSites::NONE,
+        transit: None,
         calls: 6 + u32::from(ask_views) * 3,
     }
 }

@@ -314,6 +314,7 @@ impl World {
             core,
             workers: self.queues.iter().map(|(id, queue)| (*id, Ok(vec![Self::resync(*queue)]))).collect(),
             requests: self.requests.clone(),
+            transit: Some(answers::nothing_in_transit()),
             calls: 5,
             ..GarageView::not_observed(NotObserved { what: String::new() })
         }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::conditions::{Condition, ConditionType};
 use holdfast_crds::reports::status::{Phase, Redundancy, Time, Verification};
 use jiff::Timestamp;
@@ -33,6 +34,7 @@ use crate::operations::federation::{Attempts, Sources, Survey};
 use crate::operations::gateways::Runs;
 use crate::operations::proof::{ProofDecision, Timings};
 use crate::operations::rpc_secret::Keys;
+use crate::operations::transit;
 use crate::{site, status};
 
 /// What one reconcile reads. A test changes it to show what the world does not simulate.
@@ -57,6 +59,7 @@ pub(crate) struct Scene {
     stored: Value,
     settings: site::Settings,
     factor: FactorInput,
+    transit: Option<BlockTransit>,
 }
 
 impl Scene {
@@ -72,6 +75,7 @@ impl Scene {
             guards: self.guards.clone(),
             snapshots: BTreeMap::new(),
             factor: &self.factor,
+            transit: self.transit.as_ref(),
             federation: self.federation.as_ref().map(|(survey, probes, attempts)| FederationInput {
                 survey,
                 probes,
@@ -125,6 +129,13 @@ impl Scene {
         Self { proof: Some(proof), ..self.with_idle_nodes() }
     }
 
+    /// Follows the blocks in transit, as the controller does once it has observed Garage. Without this, none are.
+    pub fn following_transit(mut self) -> Self {
+        self.transit =
+            transit::observe(&mut self.observation, &self.memory, &self.timings, Time::new(self.now));
+        self
+    }
+
     /// Reads the reports of a federation, as the controller does once it has observed Garage.
     pub fn survey(&mut self, ledger: Result<&[Stored], &str>, probes: &[Probe], attempts: Attempts) {
         let Self { observation, memory, timings, .. } = &*self;
@@ -162,6 +173,7 @@ impl World {
             stored: self.get(Kind::GarageCluster, &self.name).unwrap().clone(),
             settings: self.settings.clone(),
             factor: FactorInput::default(),
+            transit: None,
         }
     }
 

@@ -2,7 +2,6 @@
 //!
 //! Every step is derived from the objects as they are now, so an interrupted command continues when it is run again.
 
-mod others;
 #[cfg(test)]
 mod sharing_tests;
 
@@ -15,10 +14,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use self::others::{LONGEST_WAIT, Next};
 use crate::backend::disk::New;
+use crate::backend::held;
 use crate::cluster::{Cluster, Site};
 use crate::helper_pod::{self, await_deletion};
 use crate::restore::Disk;
@@ -51,42 +49,26 @@ struct Held {
 }
 
 impl Held {
-    /// Reads the member, and refuses unless it is stopped and the others answer. `replaced` are the claims that it will not use again.
+    /// Reads the member, and refuses unless its hold allows a step. `replaced` are the claims that it will not use again.
     async fn read(
         api: &Cluster,
         cluster: &str,
         word: &str,
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
-        let mut begun: Option<Instant> = None;
-        loop {
-            let site = api.site(cluster).await?;
-            let member = Member::read(api, &site, &request::member_named(&site, word)?).await?;
-            let (stopped, keeps_some) = (member.stopped(&site), member.keeps_some(replaced));
-            stopped.has_ended(&member.name, keeps_some)?;
-            let permitted = stopped.permits(&member.name, keeps_some);
-            match others::next(&site, begun.map(|begun| begun.elapsed())) {
-                Next::Continue => return Ok(Self { since: permitted?, site, member }),
-                Next::Wait(reported) if begun.is_none() => {
-                    let limit = LONGEST_WAIT.as_secs();
-                    eprintln!(
-                        "waiting up to {limit} s for the other members to answer; the hold reports {reported}"
-                    );
-                    begun = Some(Instant::now());
-                }
-                Next::Wait(_) => {}
-                Next::Refuse(reported) => {
-                    permitted?;
-                    let what = format!(
-                        "another member did not answer, and the hold now reports {reported}. Run `kubectl holdfast wait{} --for hold`, \
-                         and then this command again",
-                        site.arguments()
-                    );
-                    return Err(Failure::with(code::ACT, what));
-                }
-            }
-            tokio::time::sleep(helper_pod::POLL).await;
-        }
+        let (site, name) = Box::pin(held::read(api, cluster, word)).await?;
+        Self::of(api, site, &name, replaced).await
+    }
+
+    async fn of(
+        api: &Cluster,
+        site: Site,
+        name: &MemberName,
+        replaced: Option<&Selection>,
+    ) -> Result<Self, Failure> {
+        let member = Member::read(api, &site, name).await?;
+        let since = member.stopped(&site).permits(name, member.keeps_some(replaced))?;
+        Ok(Self { site, member, since })
     }
 
     fn step(&self, (mounted, found): (&Mounted, &Found)) -> Result<ClaimAction, Failure> {
@@ -197,7 +179,7 @@ pub async fn disk_job(
         }
         (_, Some(image)) => image,
     };
-    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
+    let held = Box::pin(Held::of(api, site.clone(), member, None)).await?;
     let (metadata, _) =
         held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
     let Member { workload, mounted, .. } = &held.member;
@@ -216,7 +198,7 @@ pub async fn access(
     member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
-    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
+    let held = Box::pin(Held::of(api, site.clone(), member, None)).await?;
     let (metadata, _) =
         held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
     let template = held.member.workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());

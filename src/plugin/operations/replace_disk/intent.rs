@@ -170,7 +170,8 @@ pub fn resume(site: &Site, stored: &Record, arguments: &Arguments, token: &str) 
         .filter(|it| stored.answers(it) || stored.is_adopted_by(it));
     let has_request = own.is_some() || stored.request.is_none() && !stored.is_rebuild;
     let mut request = with_flags(own.unwrap_or_else(|| stored.as_request(token.to_owned())), arguments);
-    request.content |= arguments.content && begin::with_content(site, stored)?.is_some();
+    request.content |=
+        arguments.content && (begin::with_content(site, stored)?.is_some() || stored.successor.is_some());
     let record = stored.amended(&request).or_else(|why| {
         refuse(format!("{why}. Follow it with `{command}`, or end it with `{command} --cancel`"))
     })?;

@@ -44,7 +44,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NODE")]
     to_node: Option<KubernetesNodeName>,
     /// Start a successor on new claims, and stop the member only when that has its data. This is the default with replication factor 1 or 2
-    #[arg(long, conflicts_with_all = ["new", "pause", "content", "unverified", "swapped", "cancel"])]
+    #[arg(long, conflicts_with_all = ["new", "pause", "unverified", "swapped", "cancel"])]
     add_first: bool,
     /// On claims, wait for a physical swap before the new claims are created. A pool always waits for it
     #[arg(long)]

@@ -78,6 +78,10 @@ pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time)
 
 /// W9: when the other copies were last read, while the old disks still work.
 pub fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> String {
+    if record.successor.is_some() {
+        let text = "Before the member is stopped, each remaining member reads every block with a scrub. The estimate does not include that.\n";
+        return if is_requested { text.to_owned() } else { String::new() };
+    }
     if record.unverified || record.step > Step::NewDisks {
         return String::new();
     }

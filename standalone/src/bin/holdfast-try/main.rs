@@ -94,7 +94,7 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
     if !victim.blocks()?.is_empty() {
         return Err("Garage fetched the blocks before the proof began".into());
     }
-    command("verify", &nodes);
+    command("verify --yes", &nodes);
     prove(&flags, &timings).await?;
     let back = victim.blocks()?.len();
     println!("{back} of {} block files are back on the disk.", blocks.len());
@@ -158,6 +158,7 @@ async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
         content: false,
         flags: flags.clone(),
         again: false,
+        yes: true,
         due: verify::DueFlags::default(),
         timeout: None,
         keep_waiting: false,

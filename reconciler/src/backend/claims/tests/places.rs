@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::*;
 use crate::act::{Action, Object};
+use crate::site::updates::running_config;
 use crate::testing::sim::pools::now;
 
 const SUCCESSOR: &str = "site-a-storage-0-cycle";
@@ -48,6 +49,26 @@ fn a_successor_starts_in_the_place_of_its_member_and_gets_no_role_from_the_group
         status["cycleSiblingNodeId"],
         world.get(Kind::GarageNode, SUCCESSOR).unwrap()["status"]["nodeId"]
     );
+}
+
+#[test]
+fn a_successor_runs_with_fsync_whatever_the_spec_says() {
+    let mut world = replacing(Step::Add);
+    let syncs = |world: &World, member: &str| {
+        let view = world.kubernetes();
+        let pod = view.pods.iter().find(|pod| pod.metadata.name == Some(format!("{member}-0"))).unwrap();
+        let storage = &world.get(Kind::GarageNode, member).unwrap()["spec"]["storage"];
+        (
+            running_config::syncs_data(pod, &view),
+            storage["dataFsync"] == true && storage["metadataFsync"] == true,
+        )
+    };
+    assert_eq!([syncs(&world, FIRST), syncs(&world, SUCCESSOR)], [(false, false), (true, true)]);
+    world.edit(Kind::GarageCluster, NAME, |it| {
+        json_patch::merge(&mut it["spec"]["storage"], &json!({"dataFsync": false, "metadataFsync": false}));
+    });
+    world.settle();
+    assert_eq!(syncs(&world, SUCCESSOR), (true, true));
 }
 
 #[test]

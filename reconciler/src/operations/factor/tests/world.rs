@@ -121,6 +121,7 @@ impl World {
             peer_views: Some(ids().map(|id| (id, Ok(view.clone()))).collect()),
             sync_rpc_errors: ids().map(|id| (id, 0)).collect(),
             databases: (0..all).map(|n| (id(n), database(n))).collect(),
+            transit: Some(answers::nothing_in_transit()),
             ..GarageView::not_observed(NotObserved { what: String::new() })
         };
         let mut world = Self {

@@ -13,6 +13,7 @@ use crate::act::Action;
 use crate::controller_runtime::requeue::AT_ONCE;
 use crate::observe::Core;
 use crate::observe::evaluate::{self, MissedHow};
+use crate::operations::layout_change;
 use crate::site::runtime::layout::unsettled;
 
 /// A skip that has had no effect is repeated after this many seconds.
@@ -187,11 +188,12 @@ fn not_applied(
         }
         return step_with(&next, reported);
     }
-    let mut step = step_with(maintenance, reported);
     let own = facts.garage.viewers(evaluate::storage_nodes(core));
     let at = own.into_iter().find(|id| *id != intent.old_node_id).or(Some(ready.new));
-    step.actions.extend(Action::change_layout(at, base, ready.changes.clone(), ready.changes));
-    step
+    match layout_change::plan(facts.garage.transit.as_ref(), core, at, ready.changes.clone(), ready.changes) {
+        Ok(actions) => RefillStep { actions, ..step_with(maintenance, reported) },
+        Err(withheld) => step_with(maintenance, Condition::no(Reason::WaitingForLayout, withheld.why)),
+    }
 }
 
 /// The old disk is back and has its role, so the same steps undo the replacement.

@@ -62,6 +62,7 @@ fn a_writer_never_repairs_nodes_declared_as_external_even_with_its_own_uid_tag()
             match kind {
                 RepairKind::Tables => w.garage.ask_sync(x),
                 RepairKind::Blocks => w.garage.begin_blocks(x, true, 0),
+                RepairKind::ClearQueue => panic!("{action:?}"),
             }
             r = after_launch(&r, action, LaunchOutcome::Accepted, now);
         }

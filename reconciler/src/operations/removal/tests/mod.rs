@@ -4,4 +4,5 @@ mod flow;
 mod heir;
 mod simulation;
 mod site;
+mod transit;
 mod world;

@@ -84,6 +84,7 @@ fn run(seed: u64, bug: Bug) -> Result<(), Violation> {
             .map_err(|it| Violation::Proof(format!("{it:?}")))?;
 
         let mut view = observe(&mut world.garage, true, ReadFault::None);
+        view.transit = Some(crate::testing::sim::answers::nothing_in_transit());
         if let Some(trackers) = view.core.as_mut().ok().and_then(|core| core.history.trackers.as_mut()) {
             let behind = LayoutVersion(1);
             trackers.extend(

@@ -37,6 +37,9 @@ pub fn waiting(node_id: NodeId, since: Time) -> Removal {
         proof_after: None,
         remaining: None,
         last_progress_at: None,
+        unsynced_receivers: BTreeMap::new(),
+        unclean_stop_at: None,
+        reads_content: false,
     }
 }
 
@@ -70,6 +73,10 @@ pub fn facts<'a>(
         others: BTreeSet::new(),
         suspects: BTreeSet::new(),
         database: None,
+        unsynced: BTreeMap::new(),
+        processes: BTreeMap::new(),
+        reads_content: false,
+        content: None,
         proof: Proof::default(),
         heir: None,
         member: Member {

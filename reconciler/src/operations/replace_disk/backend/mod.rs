@@ -2,6 +2,7 @@
 
 pub mod claims;
 pub mod disk;
+pub mod permit;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::REPLACE_DISK_IMAGE;

@@ -46,7 +46,6 @@ pub(in crate::operations::replace_disk) fn plan(
     let options = [
         ("--new", request.new != Selection::All),
         ("--pause", request.pause),
-        ("--content", request.content),
         ("--unverified", record.unverified),
     ];
     let Some(node) = site.record_of(member) else { return Ok(None) };

@@ -103,6 +103,21 @@ fn a_member_gets_a_successor_if_the_site_cannot_spare_it_or_on_request() {
 }
 
 #[test]
+fn the_blocks_of_a_successor_are_read_on_request_until_the_member_is_being_stopped() {
+    let record = plan(&group(), &one(), "content").unwrap();
+    let first = begin::first_write(&site(&group(), &one()), &record, true, at(0)).unwrap();
+    let begun = group().apply(&first);
+    assert!(
+        begun.record().content && begun.site().cluster.content_token().is_none(),
+        "the removal requests the proof"
+    );
+    for (step, is_accepted) in [(Step::NewDisks, true), (Step::Move, true), (Step::Retire, false)] {
+        let amended = at_step(shared(), step).record().amended(&group().request("content").0);
+        assert_eq!(amended.is_ok_and(|it| it.content), is_accepted, "{step:?}");
+    }
+}
+
+#[test]
 fn what_gets_no_successor_is_refused_with_the_next_step() {
     let mut written = group();
     written.members[1]["metadata"]["ownerReferences"] = json!([]);

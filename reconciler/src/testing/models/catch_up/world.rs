@@ -257,6 +257,7 @@ impl World {
         match kind {
             RepairKind::Tables => node.sync_ends = Some(self.garage.now + self.garage.sync_seconds),
             RepairKind::Blocks => node.scan(self.garage.now),
+            RepairKind::ClearQueue => panic!("{action:?}"),
         }
     }
 

@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Persis
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 
+use crate::operations::replace_disk::backend::permit::hold_allows;
 use crate::site_requests::Error;
 use crate::site_requests::Site;
 use crate::site_requests::pending::is_hold_requested;
@@ -60,14 +61,7 @@ impl Stopped<'_> {
     /// H30. Returns the time since which the member is in this phase of its hold. `keeps_some`: an old volume is used again.
     pub fn permits(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Error> {
         let since = self.has_ended(member, keeps_some)?;
-        if self.site.has_hold_reason(OutOfServiceReason::QuorumLost) {
-            let what = format!(
-                "another member is down or does not answer, so the site may need the volumes of {member}. Bring that member back, \
-                 or run `kubectl holdfast release{}`",
-                self.site.arguments()
-            );
-            return Err(Error::refused(what));
-        }
+        hold_allows(self.site, member)?;
         Ok(since)
     }
 

@@ -143,6 +143,9 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
 
     let mut released = held("OutOfService", "Stopped");
     released.cluster.metadata.annotations = None;
+    let mut members: Vec<GarageNode> = unconfirmed.members().cloned().collect();
+    members[1].status.as_mut().unwrap().connected = false;
+    let two_down = Site::new(unconfirmed.cluster.clone(), members);
     for (refusal, words) in [
         (permits(&site(&json!({}), &json!({})), 0, false, true, false), "is not out of service"),
         (permits(&released, 0, false, true, false), "is not out of service"),
@@ -155,6 +158,12 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
         (permits(&unverified, 0, false, true, true), "--new all"),
         (permits(&unverified, 0, true, true, false), "may still be running"),
         (permits(&held("OutOfService", "QuorumLost"), 0, false, true, false), "another member is down"),
+        (permits(&held("OutOfService", "NotObserved"), 0, false, true, false), "reports NotObserved"),
+        (
+            permits(&held("OutOfService", "WaitingForCopies"), 0, false, true, false),
+            "reports WaitingForCopies",
+        ),
+        (permits(&two_down, 0, false, false, false), "site-a-storage-2, is down"),
     ] {
         assert!(refusal.as_ref().is_err_and(|what| what.contains(words)), "{words}: {refusal:?}");
     }

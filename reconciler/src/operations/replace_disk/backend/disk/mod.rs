@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use self::work::Work;
 pub use self::work::{on_metadata, require_unused};
 use super::Disk;
+use super::permit::hold_allows;
 use crate::operations::replace_disk::helper_pod::{self, Helper};
 use crate::site_requests::Error;
 use crate::site_requests::pending::is_hold_requested;
@@ -103,7 +104,7 @@ fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]
 
 /// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
 pub fn access(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
-    is_out(site, member)?;
+    permits(site, member)?;
     beside_no_garage(site, member, helper)
 }
 
@@ -134,8 +135,14 @@ fn id(site: &Site) -> Result<ClusterId, Error> {
 }
 
 fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
-    is_out(site, member)?;
+    permits(site, member)?;
     declared_disks(site, member)
+}
+
+/// H30: whether a manual step may work on the member's disks.
+fn permits(site: &Site, member: &MemberName) -> Result<(), Error> {
+    is_out(site, member)?;
+    hold_allows(site, member)
 }
 
 fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
