@@ -1,5 +1,6 @@
 //! `garage-holdfast convert`: converts GarageCluster manifests between API versions.
 
+use std::borrow::Cow;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -7,6 +8,7 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use holdfast_crds::resources::convert::Version;
 use holdfast_crds::resources::convert::stream::{Converted, convert_stream};
+use holdfast_crds::text::encoding::decode;
 
 /// The version to convert to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -81,7 +83,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Reads a file; `-` is standard input. The error gives the position of invalid text.
+/// Reads a file; `-` is standard input.
 pub fn read_file(file: &Path) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     if file == Path::new("-") {
@@ -89,72 +91,16 @@ pub fn read_file(file: &Path) -> std::io::Result<String> {
     } else {
         bytes = std::fs::read(file)?;
     }
-    decode(bytes).map_err(|what| std::io::Error::new(std::io::ErrorKind::InvalidData, what))
+    decode(&bytes).map(Cow::into_owned).map_err(|error| {
+        let message = first_invalid_byte(&bytes).unwrap_or_else(|| error.to_string());
+        std::io::Error::new(std::io::ErrorKind::InvalidData, message)
+    })
 }
 
-/// Decodes UTF-8, or UTF-16 as PowerShell writes it. Without a byte order mark, the first character shows the byte order,
-/// because it is ASCII in every manifest.
-fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes.as_slice() {
-        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => u16::from_be_bytes,
-        _ => return utf8(bytes),
-    };
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    match text {
-        Ok(text) if rest.is_empty() => Ok(text.trim_start_matches(MARK).to_owned()),
-        _ => Err("the file starts as UTF-16 but is not valid UTF-16; save the file as UTF-8".to_owned()),
-    }
-}
-
-/// The byte order mark.
-const MARK: char = '\u{feff}';
-
-fn utf8(bytes: Vec<u8>) -> Result<String, String> {
-    let text = String::from_utf8(bytes).map_err(|error| {
-        let good = error.utf8_error().valid_up_to();
-        let (before, after) = error.as_bytes().split_at(good);
-        let before = String::from_utf8_lossy(before);
-        let (line, column) =
-            (before.matches('\n').count() + 1, before.rsplit('\n').next().unwrap_or_default());
-        format!(
-            "line {line} column {}: the byte 0x{:02x} is not UTF-8; save the file as UTF-8",
-            column.chars().count() + 1,
-            after.first().copied().unwrap_or_default()
-        )
-    })?;
-    Ok(text.strip_prefix(MARK).map(str::to_owned).unwrap_or(text))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    const TEXT: &str = "kind: GarageCluster # Größe\n";
-
-    #[test]
-    fn a_manifest_as_powershell_saves_it_is_the_same_text() {
-        for marked in [format!("{MARK}{TEXT}"), TEXT.to_owned()] {
-            let units: Vec<u16> = marked.encode_utf16().collect();
-            for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-                let bytes: Vec<u8> = units.iter().flat_map(|unit| bytes(*unit)).collect();
-                assert_eq!(decode(bytes).unwrap(), TEXT);
-            }
-            assert_eq!(decode(marked.into_bytes()).unwrap(), TEXT);
-        }
-    }
-
-    #[test]
-    fn an_encoding_error_is_reported_with_its_position() {
-        let mut cut: Vec<u8> = TEXT.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        cut.pop();
-        assert!(decode(cut).unwrap_err().contains("save the file as UTF-8"));
-        assert!(
-            decode(b"kind: a\nname: \xe4".to_vec())
-                .unwrap_err()
-                .starts_with("line 2 column 7: the byte 0xe4")
-        );
-    }
+/// Says where a file that begins as UTF-8 stops being so.
+fn first_invalid_byte(bytes: &[u8]) -> Option<String> {
+    let chunk = bytes.utf8_chunks().next().filter(|chunk| !chunk.valid().is_empty())?;
+    let (line, before) = chunk.valid().split('\n').enumerate().last()?;
+    let (line, column, byte) = (line + 1, before.chars().count() + 1, chunk.invalid().first()?);
+    Some(format!("line {line} column {column}: the byte {byte:#04x} is not UTF-8; save the file as UTF-8"))
 }

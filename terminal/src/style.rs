@@ -2,7 +2,9 @@
 
 use std::io::IsTerminal as _;
 
+use anstream::{AutoStream, ColorChoice};
 use anstyle::AnsiColor;
+use comfy_table::{Table, presets};
 use holdfast_crds::reports::explain::Urgency;
 
 /// The formatting that an output supports.
@@ -20,9 +22,9 @@ impl Style {
 
     /// The style of standard output: plain unless it is a terminal. `NO_COLOR` keeps the bars.
     pub fn of_stdout() -> Self {
-        let set = |name| std::env::var_os(name).filter(|v| !v.is_empty());
-        let terminal = std::io::stdout().is_terminal() && set("TERM").is_none_or(|t| t != "dumb");
-        Self { colour: terminal && set("NO_COLOR").is_none(), bars: terminal }
+        let stdout = std::io::stdout();
+        let bars = stdout.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
+        Self { colour: bars && AutoStream::choice(&stdout) != ColorChoice::Never, bars }
     }
 
     /// Text in the colour of an urgency.
@@ -68,26 +70,15 @@ impl<T: Into<String>> From<T> for Cell {
     }
 }
 
-/// Rows in columns, two spaces apart, nothing trailing; colour is put on after the widths are known.
+/// Rows in columns, two spaces apart, nothing trailing.
 pub fn columns(rows: &[Vec<Cell>], indent: &str, style: Style) -> String {
-    let width = |text: &str| text.chars().count();
-    let count = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..count)
-        .map(|i| rows.iter().filter_map(|r| r.get(i)).map(|c| width(&c.0)).max().unwrap_or(0))
-        .collect();
-    let mut out = String::new();
-    for row in rows {
-        out.push_str(indent);
-        let last = row.iter().rposition(|c| !c.0.is_empty()).unwrap_or(0);
-        for (i, (cell, column)) in row.iter().zip(&widths).enumerate().take(last + 1) {
-            out.push_str(&style.paint(cell.1, &cell.0));
-            if i < last {
-                out.push_str(&" ".repeat(column - width(&cell.0) + 2));
-            }
-        }
-        out.push('\n');
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.add_rows(rows.iter().map(|row| row.iter().map(|Cell(text, urgency)| style.paint(*urgency, text))));
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
     }
-    out
+    table.lines().map(|line| [indent, line.trim_end(), "\n"].concat()).collect()
 }
 
 /// Seconds in at most two units.

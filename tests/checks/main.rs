@@ -1,6 +1,7 @@
 //! The checks of the repository: its architecture, manual, chart, image and scripts, and the programs without a Garage site.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod admin_calls;
 mod alerts;
 mod architecture;
 mod chart;

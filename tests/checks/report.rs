@@ -43,7 +43,7 @@ async fn run_garage(level: &str, folder: &Path) -> (String, Vec<String>) {
     let mut garage = Daemon::new("garage", "env".into(), arguments.map(str::to_owned).into(), folder);
     garage.start().unwrap();
 
-    let http = reqwest::Client::new();
+    let http = holdfast_tests::http::client();
     let call = async |call: &str, body: Value| {
         let url = format!("http://{admin}/v2/{call}");
         let request = if body.is_null() { http.get(url) } else { http.post(url).json(&body) };

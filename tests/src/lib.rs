@@ -13,6 +13,7 @@ pub mod claims;
 pub mod deadline;
 pub mod demo;
 pub mod error;
+pub mod http;
 pub mod idle;
 pub mod load;
 pub mod markdown;

@@ -58,7 +58,7 @@ impl Store {
         name: &str,
         endpoints: &[SocketAddr],
     ) -> Result<Self> {
-        let http = reqwest::Client::builder()
+        let http = crate::http::builder()
             .timeout(REQUEST_WITHIN)
             .build()
             .map_err(|error| Error::other(format!("making an HTTP client: {error}")))?;
@@ -115,7 +115,7 @@ impl Store {
             next: AtomicUsize::new(0),
             asked_again: AtomicU64::new(0),
             reconnects: false,
-            http: reqwest::Client::new(),
+            http: crate::http::client(),
         }
     }
 
@@ -139,7 +139,7 @@ impl Store {
     /// The same bucket through a Service. Each request makes a new connection, so that the Service routes each one, and a failed
     /// connection is retried as S3 clients do.
     pub fn through_service(self, service: SocketAddr) -> Result<Self> {
-        let http = reqwest::Client::builder()
+        let http = crate::http::builder()
             .timeout(REQUEST_WITHIN)
             .connect_timeout(Duration::from_secs(10))
             .pool_max_idle_per_host(0)

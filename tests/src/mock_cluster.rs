@@ -116,7 +116,8 @@ impl MockCluster {
         let mut cluster =
             Self { folder, operator, webhooks, metrics, ca, ready_after: Duration::ZERO, _servers: servers };
         let ready = format!("http://{metrics}/readyz");
-        let asked = || async { reqwest::get(&ready).await.is_ok_and(|answer| answer.status().is_success()) };
+        let asked =
+            || async { crate::http::get(&ready).await.is_ok_and(|answer| answer.status().is_success()) };
         cluster.until("ready", asked).await?;
         cluster.ready_after = begun.elapsed();
         Ok(cluster)
@@ -128,7 +129,7 @@ impl MockCluster {
     /// It is not served.
     pub async fn page(&self) -> Result<String> {
         let url = format!("http://{}/metrics", self.metrics);
-        let answer = reqwest::get(&url).await.doing(|| "reading the metrics")?;
+        let answer = crate::http::get(&url).await.doing(|| "reading the metrics")?;
         answer.text().await.doing(|| "reading the metrics")
     }
 

@@ -78,7 +78,7 @@ impl Bed {
             let name = pod.name_any();
             let url =
                 metrics_url(&pod, "readyz").ok_or_else(|| Error::other(format!("{name} has no address")))?;
-            let request = reqwest::Client::new().get(url);
+            let request = crate::http::client().get(url);
             let answer = request.timeout(Duration::from_secs(5)).send().await;
             answer
                 .and_then(reqwest::Response::error_for_status)
@@ -98,7 +98,7 @@ impl Bed {
     pub async fn operator_metrics(&self) -> Result<String> {
         let mut pages = String::new();
         for url in self.operator_pods().await?.iter().filter_map(|pod| metrics_url(pod, "metrics")) {
-            let page = async { reqwest::get(&url).await?.error_for_status()?.text().await };
+            let page = async { crate::http::get(&url).await?.error_for_status()?.text().await };
             pages += &page.await.map_err(|error| Error::other(format!("{url}: {error}")))?;
         }
         Ok(pages)

@@ -89,7 +89,7 @@ impl Prometheus {
             .stderr(log)
             .spawn()
             .doing(|| "starting Prometheus")?;
-        let http = reqwest::Client::builder()
+        let http = crate::http::builder()
             .no_proxy()
             .timeout(Duration::from_secs(10))
             .build()

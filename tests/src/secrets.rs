@@ -111,7 +111,7 @@ impl Bed {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
         for pod in pods.list(&ListParams::default()).await.doing(|| "listing the operator's Pods")? {
             let Some(page) = crate::operator::metrics_url(&pod, "metrics") else { continue };
-            let asked = reqwest::Client::new().get(&page).timeout(Duration::from_secs(10)).send().await;
+            let asked = crate::http::client().get(&page).timeout(Duration::from_secs(10)).send().await;
             let failed = |error: reqwest::Error| Error::other(format!("{page}: {error}"));
             shown.insert(
                 format!("metrics of {}", pod.name_any()),

@@ -397,7 +397,7 @@ impl Site {
     ) -> Result<Value> {
         let failed =
             |error: &dyn std::fmt::Display| Error::other(format!("{call} on {}: {error}", member.node));
-        let mut request = reqwest::Client::new()
+        let mut request = crate::http::client()
             .request(method, format!("http://{}/v2/{call}", member.admin()))
             .bearer_auth(&self.token)
             .timeout(Duration::from_secs(30));

@@ -365,7 +365,8 @@ async fn a_garage_runs_with_its_configuration_at_its_true_path(bed: Arc<Bed>) ->
     let pod = test.until("g", "a ready Garage", is_ready).await;
     // The request comes from outside of the Pod, as the operator's requests do.
     let url = format!("http://{}:3903/v2/GetNodeInfo?node=self", ip(&pod));
-    let answer = reqwest::Client::new().get(url).header("Authorization", "Bearer admin-token").send().await?;
+    let answer =
+        holdfast_tests::http::client().get(url).header("Authorization", "Bearer admin-token").send().await?;
     let answer: Value = answer.json().await?;
     assert!(answer.to_string().contains("v2.5.0") || answer.to_string().contains("2.5.0"), "{answer}");
     let info = test.info("g");

@@ -83,7 +83,7 @@ async fn metric(bed: &Bed, name: &str, labels: &str) -> Result<Vec<i64>> {
     let ip = bed
         .kubectl(&["-n", "garage-holdfast", "get", "pod", &leader, "-o", "jsonpath={.status.podIP}"])
         .await?;
-    let page = reqwest::get(format!("http://{ip}:8080/metrics")).await?.text().await?;
+    let page = holdfast_tests::http::get(format!("http://{ip}:8080/metrics")).await?.text().await?;
     let series = page
         .lines()
         .filter(|line| line.starts_with(&format!("garage_holdfast_{name}{{")) && line.contains(labels));

@@ -1,66 +1,52 @@
-//! Parses an AdmissionReview (`admission.k8s.io/v1`), validates its request and serializes the response.
-//!
-//! One scan reads the envelope and the fields that the rules need. The `uid` is echoed even if the rest cannot be read. A
-//! validating route never responds with a patch.
+//! The admission routes of GarageCluster and GarageNode: parses an AdmissionReview (`admission.k8s.io/v1`) and validates its
+//! request. The `uid` is echoed even if the rest cannot be read.
 
-use std::borrow::Cow;
-
+use axum::extract::State;
+use axum::response::Response;
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::text::json::{self, Text};
-use holdfast_crds::validate::{
-    self, Fact, Kind, Lookup, Operation, Request, Rule, Sent, SentCluster, SentNode, Unreadable, Verdict,
-    Version,
-};
+use holdfast_crds::validate::{self, Kind, Lookup, Operation, Request, Rule, Unreadable, Version};
+use kube::core::GroupVersionKind;
+use kube::core::admission::{META_API_VERSION_V1, META_KIND};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 use tracing::Span;
 
+use crate::exchange::Review;
 use crate::log_limit::Lines;
 use crate::lookup::Lookups;
+use crate::metrics::VerdictLabels;
+use crate::refusal::Refusal;
+use crate::response::{AdmissionResponse, Denial};
+use crate::route::Route;
 use crate::spans::shown;
 use crate::{spans, uid};
 
+/// The fields that the rules read. kube's type parses both objects in full, which takes many times the memory of their text.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Review<'a, Object> {
+pub(crate) struct AdmissionReview<'a> {
+    api_version: Option<String>,
+    kind: Option<String>,
     #[serde(borrow)]
-    api_version: Option<Text<'a>>,
-    #[serde(borrow)]
-    kind: Option<Text<'a>>,
-    #[serde(borrow)]
-    request: Option<ReviewRequest<'a, Object>>,
+    pub request: Option<AdmissionRequest<'a>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ReviewRequest<'a, Object> {
+pub(crate) struct AdmissionRequest<'a> {
+    pub uid: Option<String>,
+    kind: Option<GroupVersionKind>,
+    request_kind: Option<GroupVersionKind>,
+    sub_resource: Option<String>,
+    operation: Option<String>,
+    namespace: Option<String>,
+    name: Option<String>,
     #[serde(borrow)]
-    uid: Option<Text<'a>>,
+    pub object: Option<&'a RawValue>,
     #[serde(borrow)]
-    kind: Option<GroupVersionKind<'a>>,
-    #[serde(borrow)]
-    request_kind: Option<GroupVersionKind<'a>>,
-    #[serde(borrow)]
-    sub_resource: Option<Text<'a>>,
-    #[serde(borrow)]
-    operation: Option<Text<'a>>,
-    #[serde(borrow)]
-    namespace: Option<Text<'a>>,
-    #[serde(borrow)]
-    name: Option<Text<'a>>,
-    object: Option<Object>,
-    old_object: Option<Object>,
+    pub old_object: Option<&'a RawValue>,
     dry_run: Option<bool>,
-}
-
-#[derive(Default, Deserialize)]
-struct GroupVersionKind<'a> {
-    #[serde(borrow, default)]
-    group: Cow<'a, str>,
-    #[serde(borrow, default)]
-    version: Cow<'a, str>,
-    #[serde(borrow, default)]
-    kind: Cow<'a, str>,
 }
 
 /// Why a review could not be validated. The message contains no data from the objects.
@@ -94,15 +80,6 @@ impl BadReview {
     }
 }
 
-/// An answered review, for logs and metrics.
-#[derive(Debug)]
-pub(crate) struct Decision {
-    /// `allowed`, `refused`, `undecided` or `unreadable`.
-    pub verdict: &'static str,
-    /// The rule that refused, else empty.
-    pub rule: &'static str,
-}
-
 /// The name of a kind in messages and metrics.
 pub(crate) const fn kind_name(kind: Kind) -> &'static str {
     match kind {
@@ -111,61 +88,48 @@ pub(crate) const fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-/// Validates the review in `body` and appends the response to `out`. Records the object in `span`, and logs a request that is
-/// not allowed within the rate limits of `lines`. Returns `None` if the review has no `uid`.
-pub(crate) async fn answer(
+pub(crate) async fn handle(
+    kind: Kind,
+    State(route): State<Route>,
+    review: Review,
+) -> Result<Response, Refusal> {
+    let shared = &route.shared;
+    let answered = answer(kind, &review.body, &*shared.lookups, &review.span, &shared.lines).await;
+    let (text, decision) = answered.ok_or(Refusal::NoUid)?;
+    shared.metrics.decided(&decision, &review.span);
+    Ok(review.answer(text, decision.verdict))
+}
+
+/// Validates the review in `body` and returns the response. Records the object in `span`, and logs a request that is not
+/// allowed within the rate limits of `lines`. Returns `None` if the review has no `uid`.
+async fn answer(
     kind: Kind,
     body: &[u8],
     lookups: &dyn Lookups,
-    out: &mut Vec<u8>,
     span: &Span,
     lines: &Lines,
-) -> Option<Decision> {
-    match kind {
-        Kind::GarageCluster => answer_for::<SentCluster<'_>>(kind, body, lookups, out, span, lines).await,
-        Kind::GarageNode => answer_for::<SentNode<'_>>(kind, body, lookups, out, span, lines).await,
-    }
-}
-
-async fn answer_for<'a, Object: Sent<'a>>(
-    kind: Kind,
-    body: &'a [u8],
-    lookups: &dyn Lookups,
-    out: &mut Vec<u8>,
-    span: &Span,
-    lines: &Lines,
-) -> Option<Decision> {
-    let review = std::str::from_utf8(body).ok().and_then(|text| {
-        json::from_str::<Review<'_, Object>>(text)
-            .map_err(|e| Unreadable::from_json("the review", text, e))
-            .into()
-    });
-    let review = match review {
-        Some(Ok(review)) => review,
-        unreadable => {
-            let uid = uid::recover(body)?;
-            let error = match unreadable {
-                Some(Err(error)) => error,
-                _ => Unreadable::Json { what: "the review", syntax: true, line: 1, column: 1 },
-            };
-            return Some(refuse_unread(kind, &uid, &error.into(), out, lines));
+) -> Option<(Vec<u8>, VerdictLabels)> {
+    let review: AdmissionReview<'_> = match serde_json::from_slice(body) {
+        Ok(review) => review,
+        Err(error) => {
+            let error = Unreadable::from_json("the review", &error);
+            return Some(refuse_unread(kind, &uid::recover(body)?, &error.into(), lines));
         }
     };
-    let typed = review.api_version.as_deref() == Some("admission.k8s.io/v1")
-        && review.kind.as_deref() == Some("AdmissionReview");
-    let mut request = review.request?;
-    let (old, new) = (request.old_object.take(), request.object.take());
+    let typed = review.api_version.as_deref() == Some(META_API_VERSION_V1)
+        && review.kind.as_deref() == Some(META_KIND);
+    let request = review.request?;
     let uid = request.uid.as_deref().filter(|uid| !uid.is_empty())?;
     let cluster = (kind == Kind::GarageCluster).then_some(request.name.as_deref()).flatten();
     spans::record_object(span, request.namespace.as_deref(), cluster);
-    let parsed_request = if typed { read(kind, &request, old, new) } else { Err(BadReview::Version) };
+    let parsed_request = if typed { read(kind, &request) } else { Err(BadReview::Version) };
     let parsed_request = match parsed_request {
         Ok(parsed_request) => parsed_request,
-        Err(error) => return Some(refuse_unread(kind, uid, &error, out, lines)),
+        Err(error) => return Some(refuse_unread(kind, uid, &error, lines)),
     };
     let verdict = validate::validate(&parsed_request, &look_up(&parsed_request, lookups).await);
-    write(uid, &verdict, out);
-    let decision = Decision {
+    let decision = VerdictLabels {
+        kind: kind_name(kind),
         verdict: match &verdict.refusal {
             None => "allowed",
             Some(refusal) if refusal.undecided => "undecided",
@@ -173,21 +137,15 @@ async fn answer_for<'a, Object: Sent<'a>>(
         },
         rule: verdict.rule().map_or("", Rule::id),
     };
-    log(kind, uid, &request, &decision, lines);
-    Some(decision)
+    log(uid, &request, &decision, lines);
+    Some((AdmissionResponse::of(uid, verdict).into_review(), decision))
 }
 
-fn log<Object>(
-    kind: Kind,
-    uid: &str,
-    request: &ReviewRequest<'_, Object>,
-    decision: &Decision,
-    lines: &Lines,
-) {
+fn log(uid: &str, request: &AdmissionRequest<'_>, decision: &VerdictLabels, lines: &Lines) {
     macro_rules! line {
         ($level:ident, $times:expr) => {
             tracing::$level!(
-                kind = kind_name(kind),
+                kind = decision.kind,
                 uid = shown(uid),
                 operation = request.operation.as_deref().unwrap_or_default(),
                 namespace = shown(request.namespace.as_deref().unwrap_or_default()),
@@ -212,7 +170,7 @@ fn log<Object>(
     }
 }
 
-fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, lines: &Lines) -> Decision {
+fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, lines: &Lines) -> (Vec<u8>, VerdictLabels) {
     if let Some(times) = lines.unread_reviews.due(Instant::now()) {
         tracing::warn!(
             kind = kind_name(kind),
@@ -222,17 +180,12 @@ fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, li
             "an admission review cannot be validated"
         );
     }
-    write_denied(uid, 400, "BadRequest", &error.to_string(), None, out);
-    Decision { verdict: "unreadable", rule: "" }
+    let response = AdmissionResponse::denied(uid, Denial::Unreadable, &error.to_string());
+    (response.into_review(), VerdictLabels { kind: kind_name(kind), verdict: "unreadable", rule: "" })
 }
 
 /// The request inside a review. `requestKind` determines the addressed version (V12).
-fn read<'a, Object: Sent<'a>>(
-    kind: Kind,
-    request: &ReviewRequest<'a, Object>,
-    old: Option<Object>,
-    new: Option<Object>,
-) -> Result<Request<'a>, BadReview> {
+fn read<'a>(kind: Kind, request: &AdmissionRequest<'a>) -> Result<Request<'a>, BadReview> {
     let operation = request.operation.as_deref().ok_or(BadReview::Lacks("request.operation"))?;
     let operation =
         Operation::from_word(operation).ok_or_else(|| BadReview::Operation(operation.to_owned()))?;
@@ -260,7 +213,8 @@ fn read<'a, Object: Sent<'a>>(
             }
         };
     }
-    Ok(Request::from_sent(operation, addressed, subresource, old, new)?)
+    let (old, new) = (request.old_object.map(RawValue::get), request.object.map(RawValue::get));
+    Ok(Request::from_json(kind, operation, addressed, subresource, old, new)?)
 }
 
 /// Fetches what the rules will ask for; most requests need nothing.
@@ -279,63 +233,6 @@ async fn look_up(request: &Request<'_>, lookups: &dyn Lookups) -> Lookup {
     lookup
 }
 
-pub(crate) fn write(uid: &str, verdict: &Verdict, out: &mut Vec<u8>) {
-    if let Some(refusal) = &verdict.refusal {
-        let (code, reason) = if refusal.undecided { (503, "ServiceUnavailable") } else { (403, "Forbidden") };
-        write_denied(uid, code, reason, &refusal.message, Some(refusal.rule), out);
-        return;
-    }
-    begin(uid, out);
-    out.extend_from_slice(br#","allowed":true"#);
-    if !verdict.warnings.is_empty() {
-        out.extend_from_slice(br#","warnings":["#);
-        for (i, warning) in verdict.warnings.iter().enumerate() {
-            if i > 0 {
-                out.push(b',');
-            }
-            json::write_string(warning, out);
-        }
-        out.push(b']');
-    }
-    out.extend_from_slice(b"}}");
-}
-
-fn write_denied(uid: &str, code: u16, reason: &str, message: &str, rule: Option<Rule>, out: &mut Vec<u8>) {
-    begin(uid, out);
-    out.extend_from_slice(br#","allowed":false,"status":{"metadata":{},"status":"Failure","message":"#);
-    json::write_string(message, out);
-    out.extend_from_slice(format!(r#","reason":"{reason}","code":{code}}}"#).as_bytes());
-    if let Some(rule) = rule {
-        out.extend_from_slice(format!(r#","auditAnnotations":{{"rule":"{}"}}"#, rule.id()).as_bytes());
-    }
-    out.extend_from_slice(b"}}");
-}
-
-fn begin(uid: &str, out: &mut Vec<u8>) {
-    out.extend_from_slice(
-        br#"{"kind":"AdmissionReview","apiVersion":"admission.k8s.io/v1","response":{"uid":"#,
-    );
-    json::write_string(uid, out);
-}
-
-/// A lookup that knows nothing: every rule that needs a fact refuses. For tests and for a server without caches.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct NoLookups;
-
-impl Lookups for NoLookups {
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<validate::Member>> {
-        Fact::default()
-    }
-
-    fn parent<'a>(
-        &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> futures::future::BoxFuture<'a, Fact<Option<validate::Parent>>> {
-        Box::pin(std::future::ready(Fact::default()))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
@@ -343,6 +240,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::lookup::NoLookups;
 
     fn review() -> String {
         let object = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
@@ -360,13 +258,10 @@ mod tests {
     }
 
     fn response_to(body: &[u8]) -> Option<Value> {
-        let mut out = Vec::new();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (span, lines) = (Span::none(), Lines::default());
-        let decision =
-            runtime.block_on(answer(Kind::GarageCluster, body, &NoLookups, &mut out, &span, &lines));
-        assert_eq!(decision.is_none(), out.is_empty());
-        decision.map(|_| serde_json::from_slice(&out).expect("the answer is JSON"))
+        let answered = runtime.block_on(answer(Kind::GarageCluster, body, &NoLookups, &span, &lines));
+        answered.map(|(text, _)| serde_json::from_slice(&text).expect("the answer is JSON"))
     }
 
     #[test]

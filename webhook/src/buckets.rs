@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use axum::extract::State;
+use axum::response::Response;
 use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Needs, Object, parse_stored};
 use holdfast_crds::validate::Fact;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
@@ -16,13 +18,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::exchange::Review;
 use crate::lookup::Lookups;
 use crate::metrics::VerdictLabels;
+use crate::refusal::Refusal;
+use crate::response::{AdmissionResponse, Denial};
+use crate::route::Route;
 use crate::spans::shown;
 use crate::uid;
-
-/// Path of the admission route for GarageBucket, GarageKey and GarageReferenceGrant.
-pub const BUCKETS_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-buckets";
 
 /// How many problems one refusal lists.
 const LISTED: usize = 5;
@@ -40,8 +43,14 @@ enum Verdict {
     Unreadable,
 }
 
+pub(crate) async fn handle(State(route): State<Route>, review: Review) -> Result<Response, Refusal> {
+    let (text, decision) = answer(&review.body, &*route.shared.lookups).await.ok_or(Refusal::NoUid)?;
+    route.shared.metrics.decided(&decision, &review.span);
+    Ok(review.answer(text, decision.verdict))
+}
+
 /// Answers a review; `None` if it has no `uid`.
-pub(crate) async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<(Vec<u8>, VerdictLabels)> {
+async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<(Vec<u8>, VerdictLabels)> {
     let review: Value = serde_json::from_slice(body).unwrap_or_default();
     let request = &review["request"];
     let uid = match request["uid"].as_str().filter(|uid| !uid.is_empty()) {
@@ -49,23 +58,20 @@ pub(crate) async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<(Vec<u8
         None => uid::recover(body)?,
     };
     let kind = Object::KINDS.into_iter().find(|kind| request["kind"]["kind"] == *kind).unwrap_or("other");
-    let denied = |code: u16, reason: &str, message: &str| json!({"allowed": false, "status": {"status": "Failure", "code": code, "reason": reason, "message": message}});
-    let (verdict, rule, mut response) = match validate(kind, request, lookups).await {
-        Verdict::Allowed(warnings) => ("allowed", "", json!({"allowed": true, "warnings": warnings})),
-        Verdict::Refused(rule, message) => ("refused", rule, denied(403, "Forbidden", &message)),
-        Verdict::Undecided(message) => ("undecided", "B3", denied(503, "ServiceUnavailable", &message)),
+    let denied = |denial, message: &str| AdmissionResponse::denied(&uid, denial, message);
+    let (verdict, rule, response) = match validate(kind, request, lookups).await {
+        Verdict::Allowed(warnings) => ("allowed", "", AdmissionResponse::allowed(&uid, warnings)),
+        Verdict::Refused(rule, message) => ("refused", rule, denied(Denial::Refused, &message)),
+        Verdict::Undecided(message) => ("undecided", "B3", denied(Denial::Undecided, &message)),
         Verdict::Unreadable => {
             let message =
                 "the object does not match the schema of its kind; run garage-holdfast lint on its manifest";
-            ("unreadable", "", denied(400, "BadRequest", message))
+            ("unreadable", "", denied(Denial::Unreadable, message))
         }
     };
     let text = |field: &str| shown(request[field].as_str().unwrap_or_default());
     tracing::debug!(kind, namespace = text("namespace"), name = text("name"), verdict, rule, "admission");
-    response["uid"] = uid.into();
-    let review =
-        json!({"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response});
-    Some((review.to_string().into_bytes(), VerdictLabels { kind, verdict, rule }))
+    Some((response.into_review(), VerdictLabels { kind, verdict, rule }))
 }
 
 async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict {

@@ -12,11 +12,10 @@ pub struct Config {
     pub handshake_timeout: Duration,
     /// From the handshake to the first request, headers included.
     pub first_request_timeout: Duration,
-    /// A connection without a request in flight is closed after this. Longer than the API server's own 90 s, so
+    /// A connection is closed if no request begins for this long. Longer than the API server's own 90 s, so
     /// that it is the client that closes and no request crosses a closing connection.
     pub idle_timeout: Duration,
-    /// A connection is dropped if a request takes longer than this, including the client's read of the response. The API server
-    /// waits at most 30 s.
+    /// A connection is dropped if its client has not read a response after this. The API server waits at most 30 s.
     pub stall_timeout: Duration,
     /// For one admission request, its body included. Below the configuration's `timeoutSeconds` of 5.
     pub admission_deadline: Duration,

@@ -1,11 +1,16 @@
-//! The conversion route. It runs `holdfast_crds::resources::convert` on bytes, and converts long lists outside the serving threads.
+//! The conversion route. It converts long lists outside the serving thread.
 
-use bytes::Bytes;
-use holdfast_crds::resources::convert::review::{self, Answered};
+use std::mem;
+
+use axum::extract::State;
+use axum::response::Response;
+use holdfast_crds::resources::convert::review::{self, Answered, ReviewError};
 use tokio::time::Instant;
 
+use crate::exchange::Review;
 use crate::limits::Share;
-use crate::log_limit::LogLimiter;
+use crate::refusal::Refusal;
+use crate::route::Route;
 use crate::spans::shown;
 use crate::uid;
 
@@ -13,75 +18,64 @@ use crate::uid;
 const INLINE_BYTES: usize = 128 << 10;
 
 /// An answered conversion.
-pub(crate) struct Converted {
-    /// The answer.
-    pub bytes: Vec<u8>,
-    /// `success` or `failed`.
-    pub result: &'static str,
-    /// The number of objects in the request.
-    pub objects: usize,
-    /// The response's share of the memory budget.
-    pub share: Share,
-    uid: String,
-    /// The requested version.
-    desired: String,
+struct Converted {
+    text: Vec<u8>,
+    /// `success`, `failed` or `unreadable`.
+    result: &'static str,
+    answered: Answered,
+    /// Covers `text`.
+    share: Share,
 }
 
-impl Converted {
-    /// Its line in the log.
-    pub fn log(&self, failed: &LogLimiter) {
-        let Self { result, objects, .. } = self;
-        let (uid, desired) = (shown(&self.uid), shown(&self.desired));
-        if *result == "success" {
-            tracing::debug!(uid, objects, "converted");
-        } else if let Some(times) = failed.due(Instant::now()) {
-            tracing::warn!(uid, desired, objects, result, times, "a conversion failed");
-        }
+pub(crate) async fn handle(State(route): State<Route>, mut review: Review) -> Result<Response, Refusal> {
+    let (body, share) = (mem::take(&mut review.body), mem::replace(&mut review.share, route.budget.share()));
+    let Converted { text, result, answered, share } = answer(body, share).await?;
+    review.share = share;
+
+    let (uid, desired, objects) = (shown(&answered.uid), shown(&answered.desired), answered.objects);
+    if result == "success" {
+        tracing::debug!(uid, objects, "converted");
+    } else if let Some(times) = route.shared.lines.failed_conversions.due(Instant::now()) {
+        tracing::warn!(uid, desired, objects, result, times, "a conversion failed");
     }
+    review.span.record("objects", objects);
+    #[expect(clippy::cast_precision_loss, reason = "a count of objects")]
+    route.shared.metrics.converted.observe(objects as f64);
+    Ok(review.answer(text, result))
 }
 
-/// Why there is no answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unanswered {
-    /// There is no `uid` to answer to.
-    NoUid,
-    /// The response exceeds the remaining memory budget.
-    OverBudget,
-}
-
-/// Answers the review in `body`, which holds `share` of the budget; the answer gets as much of it.
-pub(crate) async fn answer(body: Bytes, share: Share) -> Result<Converted, Unanswered> {
+/// Answers the review in `body`, which holds `share` of the budget.
+async fn answer(body: Vec<u8>, share: Share) -> Result<Converted, Refusal> {
     if body.len() <= INLINE_BYTES {
         return convert(&body, share);
     }
     // The share moves with the body, because the thread continues even if the request is cancelled.
-    let converted = tokio::task::spawn_blocking(move || convert(&body, share));
-    converted.await.unwrap_or(Err(Unanswered::NoUid))
+    tokio::task::spawn_blocking(move || convert(&body, share)).await.unwrap_or(Err(Refusal::Broken))
 }
 
-fn convert(body: &[u8], mut share: Share) -> Result<Converted, Unanswered> {
+fn convert(body: &[u8], mut share: Share) -> Result<Converted, Refusal> {
     // Converting between carriers and fields adds a key and escapes. Spare capacity uses only address space, whereas too little
     // forces a copy of the output.
-    let mut bytes = Vec::with_capacity(body.len() + body.len() / 2 + 256);
-    let mut full = false;
-    let answered = review::answer_within(body, &mut bytes, &mut |length| {
-        full = !share.grow_to(length);
-        !full
-    });
-    if full {
-        return Err(Unanswered::OverBudget);
+    let mut text = Vec::with_capacity(body.len() + body.len() / 2 + 256);
+    match review::answer_within(body, &mut text, &mut |length| share.grow_to(length)) {
+        Ok(answered) => {
+            let result = if answered.failure.is_some() { "failed" } else { "success" };
+            Ok(Converted { text, result, answered, share })
+        }
+        Err(ReviewError::OverBudget) => Err(Refusal::OVER_BUDGET),
+        Err(ReviewError::NoUid) => Err(Refusal::NoUid),
+        // The parser's message may quote the payload.
+        Err(ReviewError::Unreadable(_)) => {
+            let uid = uid::recover(body).ok_or(Refusal::NoUid)?;
+            review::write_failed(
+                &uid,
+                "the ConversionReview is not JSON, or JSON of another shape",
+                &mut text,
+            );
+            let answered = Answered { uid, desired: String::new(), objects: 0, failure: None };
+            Ok(Converted { text, result: "unreadable", answered, share })
+        }
     }
-    let Ok(answered) = answered else {
-        // The parser's error message may quote the payload.
-        let uid = uid::recover(body).ok_or(Unanswered::NoUid)?;
-        bytes.clear();
-        let why = "the ConversionReview is not JSON, or JSON of another shape";
-        review::write_failed(&uid, why, &mut bytes);
-        return Ok(Converted { bytes, result: "unreadable", objects: 0, share, uid, desired: String::new() });
-    };
-    let result = if answered.failure.is_some() { "failed" } else { "success" };
-    let Answered { uid, desired, objects, .. } = answered;
-    Ok(Converted { bytes, result, objects, share, uid, desired })
 }
 
 #[cfg(test)]
@@ -102,7 +96,7 @@ mod tests {
             r#"{{"kind":"ConversionReview","apiVersion":"apiextensions.k8s.io/v1","request":{{"uid":"u","desiredAPIVersion":"garage.rajsingh.info/v1beta1","objects":[{object},{object}]}}}}"#
         );
         // Each quote and backslash is escaped once more.
-        for (budget_bytes, expected) in [(body.len(), Some(Unanswered::OverBudget)), (3 * body.len(), None)] {
+        for (budget_bytes, expected) in [(body.len(), Some(Refusal::OVER_BUDGET)), (3 * body.len(), None)] {
             let mut share = Budget::new(budget_bytes).share();
             assert!(share.grow_to(body.len()));
             assert_eq!(convert(body.as_bytes(), share).err(), expected);
@@ -116,7 +110,7 @@ mod tests {
         runtime.unwrap().block_on(async {
             let (go_on, wait) = std::sync::mpsc::channel::<()>();
             let busy = tokio::task::spawn_blocking(move || wait.recv());
-            let body = Bytes::from(vec![b' '; 2 * INLINE_BYTES]);
+            let body = vec![b' '; 2 * INLINE_BYTES];
             let budget = Budget::new(body.len());
             let mut share = budget.share();
             assert!(share.grow_to(body.len()));
@@ -125,7 +119,7 @@ mod tests {
             assert!(!budget.share().grow_to(1), "the body is still there");
             drop(go_on);
             let _ = busy.await.unwrap();
-            while !budget.share().grow_to(budget.total()) {
+            while !budget.share().grow_to(2 * INLINE_BYTES) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });

@@ -20,7 +20,7 @@
 //! # }
 //! ```
 //!
-//! [`serve`] does both steps in one call; [`Server::run_here`] serves on a thread that does nothing else.
+//! [`Server::run_here`] serves on a thread that does nothing else.
 //!
 //! # What the webhook configuration must say
 //!
@@ -39,30 +39,31 @@
 //! `/convert` needs neither leadership, nor Garage, nor a cache, nor the API server.
 
 mod admission;
-mod body;
 mod buckets;
 mod cert;
 mod config;
 mod connection;
 mod conversion;
+mod exchange;
 mod limits;
 mod listen;
 mod log_limit;
 mod lookup;
 mod metrics;
+mod refusal;
+mod response;
 mod route;
 mod server;
 mod spans;
 mod uid;
 mod warn;
 
-pub use admission::NoLookups;
-pub use buckets::{BUCKETS_PATH, read_catalog};
+pub use buckets::read_catalog;
 pub use cert::CertSlot;
 pub use config::Config;
 pub use limits::{Place, Places};
 pub use listen::listen;
-pub use lookup::{CachedNodes, KubeLookups, Lookups, member};
-pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH, WARN_PATH};
-pub use server::{Error, Readiness, Server, serve};
+pub use lookup::{CachedNodes, KubeLookups, Lookups, NoLookups, member};
+pub use route::{BUCKETS_PATH, CLUSTER_PATH, CONVERT_PATH, NODE_PATH, WARN_PATH};
+pub use server::{Error, Readiness, Server};
 pub use spans::SPANS;

@@ -14,8 +14,6 @@ const UNIT: usize = 1024;
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     free: Arc<Semaphore>,
-    /// Bytes of the whole budget.
-    total: usize,
 }
 
 /// One request's share of the budget, released on drop.
@@ -27,22 +25,18 @@ pub(crate) struct Share {
 }
 
 impl Budget {
-    pub fn new(bytes: usize) -> Self {
-        Self { free: Arc::new(Semaphore::new(bytes.div_ceil(UNIT))), total: bytes }
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self { free: Arc::new(Semaphore::new(bytes.div_ceil(UNIT))) }
     }
 
-    pub const fn total(&self) -> usize {
-        self.total
-    }
-
-    pub fn share(&self) -> Share {
+    pub(crate) fn share(&self) -> Share {
         Share { budget: self.clone(), permit: None, held: 0 }
     }
 }
 
 impl Share {
     /// Makes the share cover `bytes` in all; `false` when the budget has no more.
-    pub fn grow_to(&mut self, bytes: usize) -> bool {
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> bool {
         let wanted = bytes.div_ceil(UNIT);
         let Some(more) = wanted.checked_sub(self.held).filter(|m| *m > 0) else { return true };
         let Ok(count) = u32::try_from(more) else { return false };
@@ -56,7 +50,7 @@ impl Share {
     }
 
     /// Gives back what goes beyond `bytes`.
-    pub fn shrink_to(&mut self, bytes: usize) {
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let wanted = bytes.div_ceil(UNIT).min(self.held);
         if let Some(permit) = &mut self.permit {
             drop(permit.split(self.held - wanted));
@@ -93,7 +87,7 @@ impl Places {
     }
 
     /// Creates `total` slots, of which one address may take half.
-    pub fn halves(total: usize) -> Arc<Self> {
+    pub(crate) fn halves(total: usize) -> Arc<Self> {
         Self::new(total, total.div_ceil(2))
     }
 

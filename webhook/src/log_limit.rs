@@ -25,7 +25,7 @@ struct State {
 impl LogLimiter {
     /// Records an occurrence. Returns the number of occurrences since the last line, including this one, or `None` if no line
     /// is due.
-    pub fn due(&self, now: Instant) -> Option<u64> {
+    pub(crate) fn due(&self, now: Instant) -> Option<u64> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.untold += 1;
         if state.minute.is_none_or(|begun| now >= begun + PAUSE) {
@@ -47,7 +47,6 @@ pub(crate) struct Lines {
     pub refused_handshakes: LogLimiter,
     pub silent_connections: LogLimiter,
     pub stalled_connections: LogLimiter,
-    pub cancelling_connections: LogLimiter,
     pub refused_requests: LogLimiter,
     pub refused_reviews: LogLimiter,
     pub undecided_reviews: LogLimiter,

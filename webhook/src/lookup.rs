@@ -46,6 +46,20 @@ pub trait Lookups: Send + Sync + 'static {
     }
 }
 
+/// A lookup that knows nothing: every rule that needs a fact refuses. For tests and for a server without caches.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct NoLookups;
+
+impl Lookups for NoLookups {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+        Fact::default()
+    }
+
+    fn parent<'a>(&'a self, _: &'a str, _: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>> {
+        Box::pin(std::future::ready(Fact::default()))
+    }
+}
+
 /// What a cache knows of the GarageNodes of one cluster.
 #[derive(Debug, Clone)]
 pub enum CachedNodes {
@@ -296,10 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_that_was_never_filled_is_unknown_and_an_empty_one_is_known() {
-        let over = |nodes: CachedNodes| {
-            KubeLookups::indexed(unreachable_client(), move |_, _| nodes.clone(), Duration::from_millis(100))
-        };
+    async fn a_cache_that_was_never_filled_is_unknown_and_an_empty_one_is_known() {
         assert!(matches!(over(CachedNodes::NotLoaded).members("objects", "site-a"), Fact::Unknown(_)));
         let lookups = over(CachedNodes::Listed(Vec::new()));
         assert_eq!(lookups.members("objects", "site-a"), Fact::Known(Vec::new()));
@@ -310,9 +321,7 @@ mod tests {
     /// Clusters there must not appear to have no members, and a refusal must not blame the API server.
     #[tokio::test]
     async fn facts_of_an_unwatched_namespace_are_unknown_with_a_reason() {
-        let empty = |_: &str, _: &str| CachedNodes::Listed(Vec::new());
-        let lookups = KubeLookups::indexed(unreachable_client(), empty, Duration::from_millis(100))
-            .only_in(vec!["objects".to_owned()]);
+        let lookups = over(CachedNodes::Listed(Vec::new())).only_in(vec!["objects".to_owned()]);
         assert_eq!(lookups.members("objects", "site-a"), Fact::Known(Vec::new()));
         let Fact::Unknown(members) = lookups.members("elsewhere", "site-a") else { panic!("known") };
         let Fact::Unknown(parent) = lookups.parent("elsewhere", "site-a").await else { panic!("known") };
@@ -322,6 +331,10 @@ mod tests {
         }
         let Fact::Unknown(watched) = lookups.parent("objects", "site-a").await else { panic!("known") };
         assert!(!watched.contains("watch.namespaces"), "{watched}");
+    }
+
+    fn over(nodes: CachedNodes) -> KubeLookups {
+        KubeLookups::indexed(unreachable_client(), move |_, _| nodes.clone(), Duration::from_millis(100))
     }
 
     fn unreachable_client() -> kube::Client {

@@ -6,6 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+use tracing::Span;
 
 /// Labels of `webhook_requests`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -66,7 +67,7 @@ fn duration_histogram() -> Histogram {
 }
 
 impl Metrics {
-    pub fn register(registry: &mut Registry) -> Self {
+    pub(crate) fn register(registry: &mut Registry) -> Self {
         let metrics = Self {
             requests: Family::default(),
             verdicts: Family::default(),
@@ -106,11 +107,17 @@ impl Metrics {
         metrics
     }
 
-    pub fn connection(&self, outcome: &'static str) {
+    pub(crate) fn connection(&self, outcome: &'static str) {
         self.connections.get_or_create(&OutcomeLabel { outcome }).inc();
     }
 
-    pub fn overloaded(&self, limit: &'static str) {
+    /// Records an admission verdict, also in the request's span.
+    pub(crate) fn decided(&self, decision: &VerdictLabels, span: &Span) {
+        span.record("verdict", decision.verdict).record("rule", decision.rule);
+        self.verdicts.get_or_create(decision).inc();
+    }
+
+    pub(crate) fn overloaded(&self, limit: &'static str) {
         self.overload.get_or_create(&LimitLabel { limit }).inc();
     }
 }

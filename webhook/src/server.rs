@@ -1,28 +1,40 @@
 //! The listener, and the server's startup and shutdown.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use axum_server::Handle;
+use futures::FutureExt as _;
 use prometheus_client::registry::Registry;
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::cert::CertSlot;
 use crate::config::Config;
-use crate::connection;
-use crate::limits::{Budget, Places};
+use crate::connection::Acceptor;
+use crate::limits::Places;
 use crate::log_limit::Lines;
 use crate::lookup::Lookups;
 use crate::metrics::Metrics;
+use crate::route;
 
-/// The maximum number of concurrent long conversions. Each needs many times the size of its largest object, and one thread
-/// cannot send the responses of more.
-const CONVERTING: usize = 2;
+/// Long lists are converted one at a time. Beside its share of the budget, a conversion needs as much again for the response,
+/// and many times the size of its largest object.
+const CONVERTING: usize = 1;
+
+/// The HTTP/1.1 read buffer, which also limits the size of a request's head.
+const READ_BUFFER: usize = 64 << 10;
+
+/// The HTTP/2 flow control windows. They limit the unread data of a peer, and so the memory of a connection.
+const STREAM_WINDOW: u32 = 256 << 10;
+const CONNECTION_WINDOW: u32 = 1 << 20;
+
+/// Streams of HTTP/2 that a connection may have open at once.
+const STREAMS: u32 = 250;
 
 /// Why the server cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -49,8 +61,6 @@ pub(crate) struct Shared {
     pub metrics: Metrics,
     pub lookups: Arc<dyn Lookups>,
     pub requests: Arc<Places>,
-    pub admission_budget: Budget,
-    pub conversion_budget: Budget,
     pub lines: Lines,
     /// Whether the server should still get requests. False after the shutdown signal.
     pub open: Arc<AtomicBool>,
@@ -141,8 +151,6 @@ impl Server {
                 metrics: Metrics::register(registry),
                 lookups,
                 requests: Places::halves(config.max_requests),
-                admission_budget: Budget::new(config.admission_budget),
-                conversion_budget: Budget::new(config.conversion_budget),
                 lines: Lines::default(),
                 open,
                 config,
@@ -167,70 +175,54 @@ impl Server {
     /// The listener cannot be waited for.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), Error> {
         let Self { listener, address, tls, shared, readiness } = self;
-        let listener = TcpListener::from_std(listener).map_err(|source| Error::Listen { address, source })?;
+        let failed = |source| Error::Listen { address, source };
+        let config = &shared.config;
+        let handle = Handle::new();
+        let mut server = axum_server::from_tcp(listener)
+            .map_err(failed)?
+            .acceptor(Acceptor {
+                tls,
+                places: Places::halves(config.max_connections),
+                shared: shared.clone(),
+            })
+            .first_request_timeout(config.first_request_timeout)
+            .accept_error_handler(report_accept_errors(shared.clone()))
+            .handle(handle.clone());
+        server.http_builder().http1().max_buf_size(READ_BUFFER);
+        server
+            .http_builder()
+            .http2()
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .max_concurrent_streams(STREAMS)
+            .max_header_list_size(32 << 10)
+            .keep_alive_interval(Duration::from_secs(30))
+            .keep_alive_timeout(Duration::from_secs(10));
         tracing::info!(%address, "the webhook server is listening");
-        let connections = TaskTracker::new();
-        let closing = CancellationToken::new();
-        let connection_slots = Places::halves(shared.config.max_connections);
 
-        let drained = async {
+        let mut drain = pin!(async {
             shutdown.cancelled().await;
             readiness.open.store(false, Ordering::Relaxed);
             tracing::info!("the webhook server is draining");
-            tokio::time::sleep(shared.config.drain_time).await;
-        };
-        tokio::pin!(drained);
+            tokio::time::sleep(config.drain_time).await;
+            handle.graceful_shutdown(Some(config.drain_grace));
+        });
         // A handshake without a certificate always fails. After a container restart, calls arrive before Kubernetes notices the
         // restart. Such connections wait briefly in the backlog.
         tokio::select! {
-            () = &mut drained => return Ok(()),
+            () = &mut drain => return Ok(()),
             () = readiness.cert.loaded() => {}
         }
-        loop {
-            let accepted = tokio::select! {
-                () = &mut drained => break,
-                accepted = listener.accept() => accepted,
-            };
-            let (stream, peer) = match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    // A transient error: one connection failed, or the process is out of file descriptors.
-                    if let Some(times) = shared.lines.failed_accepts.due(Instant::now()) {
-                        tracing::warn!(%error, times, "a connection could not be accepted");
-                    }
-                    shared.metrics.connection("accept_failed");
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                    continue;
-                }
-            };
-            let Some(place) = connection_slots.take(peer.ip()) else {
-                shared.metrics.connection("no_room");
-                shared.metrics.overloaded("connections");
-                continue;
-            };
-            // Reviews are small and answered at once: no waiting to fill a packet.
-            let _ = stream.set_nodelay(true);
-            let (tls, shared, closing) = (tls.clone(), shared.clone(), closing.clone());
-            connections.spawn(async move {
-                let open = shared.metrics.open_connections.clone();
-                open.inc();
-                connection::serve(stream, peer, tls, shared, closing).await;
-                open.dec();
-                drop(place);
-            });
-        }
-        drop(listener);
-        closing.cancel();
-        connections.close();
-        let grace = shared.config.drain_grace;
-        if tokio::time::timeout(grace, connections.wait()).await.is_err() {
-            tracing::warn!(left = connections.len(), "connections were still open at the end of the drain");
+        tokio::try_join!(server.serve(route::router(&shared).into_make_service()), drain.map(Ok))
+            .map_err(failed)?;
+        if let left @ 1.. = handle.connection_count() {
+            tracing::warn!(left, "connections were still open at the end of the drain");
         }
         tracing::info!("the webhook server has stopped");
         Ok(())
     }
 
-    /// Like [`Server::run`], but only on the calling thread. Long conversions still get their own threads.
+    /// Like [`Server::run`], but only on the calling thread. Long conversions still get their own thread.
     ///
     /// A review takes microseconds, which is less than waking another thread. A dedicated thread also keeps other work in the
     /// process from delaying responses.
@@ -247,16 +239,15 @@ impl Server {
     }
 }
 
-/// Binds and runs in one; for a caller that needs neither the address nor readiness.
-///
-/// # Errors
-/// The address cannot be listened on.
-pub async fn serve(
-    config: Config,
-    cert: CertSlot,
-    lookups: Arc<dyn Lookups>,
-    registry: &mut Registry,
-    shutdown: CancellationToken,
-) -> Result<(), Error> {
-    Server::bind(config, cert, lookups, registry)?.run(shutdown).await
+/// Reports that the listener failed to accept, which is transient: one connection failed, or the process is out of file
+/// descriptors. An error with a peer comes from the [`Acceptor`], which has reported it.
+fn report_accept_errors(shared: Arc<Shared>) -> impl Fn(Option<&SocketAddr>, &std::io::Error) {
+    move |peer, error| {
+        if peer.is_none() {
+            shared.metrics.connection("accept_failed");
+            if let Some(times) = shared.lines.failed_accepts.due(Instant::now()) {
+                tracing::warn!(%error, times, "a connection could not be accepted");
+            }
+        }
+    }
 }

@@ -1,81 +1,50 @@
 //! Finds `request.uid` in an otherwise unreadable body, so that the caller can match the response to its request.
 
-use std::borrow::Cow;
 use std::fmt;
 
+use holdfast_crds::resources::convert::review::is_uid;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
-
-/// The longest `uid` that is echoed; Kubernetes' have 36 characters.
-const MAX_UID: usize = 128;
 
 /// The first `request.uid` up to where the body breaks off. `None` when there is none, or an unlikely one.
 pub(crate) fn recover(body: &[u8]) -> Option<String> {
     let mut uid = None;
-    let mut json = serde_json::Deserializer::from_slice(body);
-    // Ignore parse errors: a `uid` that was found before the error is kept.
-    let _ = Keys { path: &["request", "uid"], found: &mut uid }.deserialize(&mut json);
-    uid.filter(|uid| !uid.is_empty() && uid.len() <= MAX_UID)
+    // The error is expected: a `uid` that was found before it is kept.
+    let _ = Find(&mut uid, "request").deserialize(&mut serde_json::Deserializer::from_slice(body));
+    uid.filter(|uid| is_uid(uid))
 }
 
-/// Walks down a path of keys.
-struct Keys<'p, 'f> {
-    path: &'p [&'static str],
-    found: &'f mut Option<String>,
-}
+/// Skips the fields of an object up to `request`, and within that up to `uid`.
+struct Find<'a>(&'a mut Option<String>, &'static str);
 
-impl<'de> DeserializeSeed<'de> for Keys<'_, '_> {
+impl<'de> DeserializeSeed<'de> for Find<'_> {
     type Value = ();
+
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         deserializer.deserialize_any(self)
     }
 }
 
-impl<'de> Visitor<'de> for Keys<'_, '_> {
+impl<'de> Visitor<'de> for Find<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
+    // The default builds an error that quotes the string, however long it is.
+    fn visit_str<E>(self, _: &str) -> Result<(), E> {
+        Ok(())
+    }
+
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let Some((&first, rest)) = self.path.split_first() else {
-            while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-            return Ok(());
-        };
-        while let Some(key) = map.next_key::<Cow<'de, str>>()? {
-            if key == first && self.found.is_none() {
-                map.next_value_seed(Keys { path: rest, found: &mut *self.found })?;
-            } else {
-                map.next_value::<IgnoredAny>()?;
+        let Self(uid, wanted) = self;
+        while let Some(key) = map.next_key::<String>()? {
+            match wanted {
+                _ if key != wanted => _ = map.next_value::<IgnoredAny>()?,
+                "request" => return map.next_value_seed(Find(uid, "uid")),
+                _ => return map.next_value().map(|found| *uid = found),
             }
         }
-        Ok(())
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<(), E> {
-        if self.path.is_empty() {
-            *self.found = Some(text.to_owned());
-        }
-        Ok(())
-    }
-
-    fn visit_unit<E>(self) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_bool<E>(self, _: bool) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_i64<E>(self, _: i64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_u64<E>(self, _: u64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_f64<E>(self, _: f64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut seq: A) -> Result<(), A::Error> {
-        while seq.next_element::<IgnoredAny>()?.is_some() {}
         Ok(())
     }
 }

@@ -1,36 +1,30 @@
 //! Warns about spec fields that the operator does not run (V40), and about likely mistakes. This route allows every request.
 
+use axum::extract::State;
+use axum::response::Response;
 use holdfast_crds::resources::support;
-use holdfast_crds::text::json::{self, Raw, Text};
-use holdfast_crds::validate::{self, Fact, Verdict};
-use serde::Deserialize;
+use holdfast_crds::validate::{self, Fact};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
+use crate::admission::AdmissionReview;
+use crate::exchange::Review;
 use crate::lookup::Lookups;
-use crate::{admission, uid};
+use crate::refusal::Refusal;
+use crate::response::AdmissionResponse;
+use crate::route::Route;
+use crate::uid;
 
 /// A larger object gets no warning, because its parsed form takes many times its size in memory.
 const LARGEST: usize = 256 << 10;
 
-#[derive(Deserialize)]
-struct Review<'a> {
-    #[serde(borrow)]
-    request: Request<'a>,
+pub(crate) async fn handle(State(route): State<Route>, review: Review) -> Result<Response, Refusal> {
+    let text = answer(&review.body, &*route.shared.lookups).await.ok_or(Refusal::NoUid)?;
+    Ok(review.answer(text, "allowed"))
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Request<'a> {
-    #[serde(borrow)]
-    uid: Text<'a>,
-    #[serde(borrow)]
-    object: Option<Raw<'a>>,
-    #[serde(borrow)]
-    old_object: Option<Raw<'a>>,
-}
-
-fn parse(object: Option<Raw<'_>>) -> Option<Value> {
-    serde_json::from_str(object.filter(|object| object.0.len() <= LARGEST)?.0).ok()
+fn parse(object: Option<&RawValue>) -> Option<Value> {
+    serde_json::from_str(object.map(RawValue::get).filter(|text| text.len() <= LARGEST)?).ok()
 }
 
 /// V48. A site that cannot be read costs only this warning.
@@ -41,20 +35,17 @@ async fn of_external_node(object: &Value, lookups: &dyn Lookups) -> Option<Strin
 }
 
 /// The response to the review in `body`; `None` if it has no `uid`.
-pub(crate) async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<Vec<u8>> {
-    let mut out = Vec::with_capacity(512);
-    match std::str::from_utf8(body).ok().and_then(|text| json::from_str::<Review<'_>>(text).ok()) {
-        Some(Review { request }) => {
-            let mut verdict = Verdict::default();
-            if let Some(new) = parse(request.object) {
-                verdict.warnings = support::warnings(parse(request.old_object).as_ref(), &new);
-                verdict.warnings.extend(of_external_node(&new, lookups).await);
-            }
-            admission::write(&request.uid, &verdict, &mut out);
-        }
-        None => admission::write(&uid::recover(body)?, &Verdict::default(), &mut out),
+async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<Vec<u8>> {
+    let Ok(AdmissionReview { request: Some(request), .. }) = serde_json::from_slice(body) else {
+        return Some(AdmissionResponse::allowed(&uid::recover(body)?, Vec::new()).into_review());
+    };
+    let uid = request.uid?;
+    let mut warnings = Vec::new();
+    if let Some(new) = parse(request.object) {
+        warnings = support::warnings(parse(request.old_object).as_ref(), &new);
+        warnings.extend(of_external_node(&new, lookups).await);
     }
-    Some(out)
+    Some(AdmissionResponse::allowed(&uid, warnings).into_review())
 }
 
 #[cfg(test)]

@@ -83,6 +83,7 @@ async fn half_a_request_ends_at_its_deadline() {
         )
         .await;
     assert!(body.starts_with("HTTP/1.1 408"), "{body}");
+    assert!(bed.metrics().contains(r#"webhook_requests_total{route="garagecluster",result="deadline"} 1"#));
     still_serves(&bed).await;
 }
 
@@ -98,6 +99,14 @@ async fn wrong_method_path_content_type_and_no_body_get_their_status() {
         .raw(format!("GET {CLUSTER} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes(), LONG)
         .await;
     assert!(get.starts_with("HTTP/1.1 405") && get.to_lowercase().contains("allow: post"), "{get}");
+    for (route, result) in [
+        ("other", "not_found"),
+        ("garagecluster", "content_type"),
+        ("convert", "no_body"),
+        ("garagecluster", "method"),
+    ] {
+        assert!(bed.metrics().contains(&format!(r#"{{route="{route}",result="{result}"}}"#)), "{result}");
+    }
     still_serves(&bed).await;
 }
 
@@ -105,13 +114,15 @@ async fn wrong_method_path_content_type_and_no_body_get_their_status() {
 async fn a_hundred_megabytes_are_refused_before_they_are_read() {
     let bed = Bed::start();
     let huge = 100_000_000;
-    for path in [CLUSTER, NODE, CONVERT] {
+    for (path, limit) in [(CLUSTER, 7 << 20), (NODE, 7 << 20), (CONVERT, 64 << 20)] {
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {huge}\r\n\r\n"
         );
         let answer = bed.raw(head.as_bytes(), LONG).await;
         assert!(answer.starts_with("HTTP/1.1 413"), "{path}: {answer}");
+        assert!(answer.ends_with(&format!("the limit of this route is {limit} bytes\n")), "{path}: {answer}");
     }
+    assert!(bed.metrics().contains(r#"webhook_requests_total{route="convert",result="too_large"} 1"#));
     still_serves(&bed).await;
 }
 
@@ -132,6 +143,7 @@ async fn a_body_without_a_length_is_cut_off_at_the_limit() {
     let mut got = Vec::new();
     let _ = tokio::time::timeout(LONG, stream.read_to_end(&mut got)).await;
     assert!(got.starts_with(b"HTTP/1.1 413"), "{}", String::from_utf8_lossy(&got));
+    assert!(got.ends_with(b"the limit of this route is 100000 bytes\n"), "{}", String::from_utf8_lossy(&got));
     still_serves(&bed).await;
 }
 

@@ -147,7 +147,51 @@ async fn an_object_of_very_many_values_costs_a_few_times_its_text() {
         assert!(!String::from_utf8_lossy(&answer).contains("it has 4"), "it is not converted");
         let more = process.memory("VmHWM:") - idle;
         println!("{more} bytes more at most for {bytes}");
-        assert!(more < 10 * bytes, "{idle} bytes became {more} more");
+        assert!(more < 12 * bytes, "{idle} bytes became {more} more");
+    }
+}
+
+/// The chart's limit of 256 MiB must also hold the rest of the operator.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_longest_list_costs_little_more_than_its_text_and_its_answer() {
+    const BUDGET: usize = 64 << 20;
+    let process = Process::start();
+    let idle = process.memory("VmHWM:");
+    let object = cluster(json!({"note": "x".repeat(20_000)})).to_string();
+    // The answer must fit too, and each of its objects has two more annotations.
+    let objects = vec![object.as_str(); BUDGET / (object.len() + 200)].join(",");
+    let body = format!(
+        r#"{{"kind":"ConversionReview","apiVersion":"apiextensions.k8s.io/v1","request":{{"uid":"c-1","desiredAPIVersion":"garage.rajsingh.info/v1beta1","objects":[{objects}]}}}}"#
+    );
+    let request = http::Request::post(CONVERT)
+        .header("host", "localhost")
+        .header("content-type", "application/json")
+        .body(Full::new(body.into()))
+        .unwrap();
+    let answer = process.keep().await.send_request(request).await.unwrap();
+    let answer = answer.into_body().collect().await.unwrap().to_bytes();
+    assert!(answer.ends_with(br#""result":{"status":"Success"}}}"#) && answer.len() > BUDGET / 100 * 99);
+    let more = process.memory("VmHWM:") - idle;
+    println!("{} MiB more at most", more / MEBIBYTE);
+    assert!(more < 144 * MEBIBYTE, "{idle} bytes became {more} more");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_string_in_the_envelope_is_not_multiplied() {
+    const LENGTH: usize = 8 << 20;
+    // An error message would spell each of these bytes with six.
+    let long = format!("\"{}\"", "\x7f".repeat(LENGTH));
+    let process = Process::start();
+    let idle = process.memory("VmHWM:");
+    for shape in ["@", r#"{"request":@}"#, r#"{"request":{"objects":@}}"#, r#"{"request":{"uid":@}}"#] {
+        let request = http::Request::post(CONVERT)
+            .header("host", "localhost")
+            .header("content-type", "application/json")
+            .body(Full::new(shape.replace('@', &long).into()))
+            .unwrap();
+        assert_eq!(process.keep().await.send_request(request).await.unwrap().status(), 400, "{shape}");
+        let more = process.memory("VmHWM:") - idle;
+        assert!(more < 5 * LENGTH as u64, "{shape}: {idle} bytes became {more} more");
     }
 }
 

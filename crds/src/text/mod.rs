@@ -1,5 +1,6 @@
-//! Reads and writes text: JSON, lists, manifests, shell words, quantities and versions.
+//! Reads and writes text: encodings, JSON, lists, manifests, shell words, quantities and versions.
 
+pub mod encoding;
 pub mod json;
 pub mod lenient;
 pub mod list;

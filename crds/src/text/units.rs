@@ -215,6 +215,8 @@ impl DurationText {
     }
 }
 
+/// Reads what Go's `time.ParseDuration` reads, because stored objects may use any of its forms. jiff refuses some of them, such
+/// as `0`, `.5s` and `30s5m`, and `kube::core::Duration` panics for others, such as `1h-5m`.
 fn length(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
@@ -351,12 +353,19 @@ mod tests {
 
     #[test]
     fn durations_read_as_in_go() {
-        for (text, millis) in
-            [("300s", 300_000), ("1h30m", 5_400_000), ("1.5s", 1500), ("0", 0), ("100ms", 100)]
-        {
+        for (text, millis) in [
+            ("300s", 300_000),
+            ("1h30m", 5_400_000),
+            ("1.5s", 1500),
+            ("0", 0),
+            ("100ms", 100),
+            (".5s", 500),
+            ("30s5m", 330_000),
+            ("1.5h30m", 7_200_000),
+        ] {
             assert_eq!(DurationText(text.to_owned()).duration(), Ok(Duration::from_millis(millis)), "{text}");
         }
-        for text in ["", "5", "s", "-5s", "1d", "1.2.3s", ".s"] {
+        for text in ["", "5", "s", "-5s", "1d", "1.2.3s", ".s", "1h-5m", "99999999999999999999h"] {
             assert!(DurationText(text.to_owned()).duration().is_err(), "{text}");
         }
     }

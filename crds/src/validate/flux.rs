@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use super::view::{ClusterView, RawCluster};
 use crate::names::{flux, is_taken_over_by_flux};
-use crate::text::json::{self, Raw, Text};
+use crate::text::json::Text;
 
 /// An entry of `metadata.managedFields`.
 #[derive(Default, Deserialize)]
@@ -20,7 +21,7 @@ struct Entry<'a> {
     #[serde(borrow)]
     subresource: Option<Text<'a>>,
     #[serde(borrow)]
-    fields_v1: Option<Raw<'a>>,
+    fields_v1: Option<&'a RawValue>,
 }
 
 #[derive(Default, Deserialize)]
@@ -32,12 +33,12 @@ struct Fields<'a> {
 #[derive(Default, Deserialize)]
 struct Metadata<'a> {
     #[serde(rename = "f:annotations", borrow, default)]
-    annotations: BTreeMap<Cow<'a, str>, Raw<'a>>,
+    annotations: BTreeMap<Cow<'a, str>, &'a RawValue>,
 }
 
 impl Entry<'_> {
     fn has(&self, annotation: &str) -> bool {
-        let fields = self.fields_v1.and_then(|raw| json::from_str::<Fields<'_>>(raw.0).ok());
+        let fields = self.fields_v1.and_then(|raw| serde_json::from_str::<Fields<'_>>(raw.get()).ok());
         fields.is_some_and(|f| {
             f.metadata.annotations.keys().any(|key| key.strip_prefix("f:") == Some(annotation))
         })
@@ -51,7 +52,7 @@ pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'stati
     // Managed fields make up most of an object, and searching them for a name is much cheaper than parsing them.
     let names_flux =
         |text: &&str| text.contains(flux::KUSTOMIZE_CONTROLLER) || text.contains(flux::HELM_CONTROLLER);
-    let entries: Vec<Entry<'_>> = json::from_str(raw.managed_fields.filter(names_flux)?).ok()?;
+    let entries: Vec<Entry<'_>> = serde_json::from_str(raw.managed_fields.filter(names_flux)?).ok()?;
     let applies = |name: &str| {
         entries.iter().any(|e| e.manager.as_deref() == Some(name) && e.operation.as_deref() == Some("Apply"))
     };
@@ -74,7 +75,7 @@ pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'stati
 /// Whether this object configures Flux to preserve the fields of other managers.
 fn merges(cluster: &ClusterView<'_>, raw: &RawCluster<'_>) -> bool {
     let labels =
-        raw.labels.and_then(|text| json::from_str::<BTreeMap<Cow<'_, str>, Cow<'_, str>>>(text).ok());
+        raw.labels.and_then(|text| serde_json::from_str::<BTreeMap<Cow<'_, str>, Cow<'_, str>>>(text).ok());
     let label = labels.as_ref().and_then(|labels| labels.get(flux::SSA));
     [cluster.annotations.flux_ssa.as_deref(), label.map(|l| &**l)]
         .into_iter()

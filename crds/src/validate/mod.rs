@@ -49,7 +49,6 @@ pub use flux::takes_back;
 pub use rebuild::Progress as RebuildProgress;
 pub use removal::StoredSite;
 pub(crate) use resources::unit_slips;
-pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
 use crate::ids::MemberName;
@@ -334,6 +333,17 @@ pub struct Change<T> {
     pub new: Option<T>,
 }
 
+impl<T> Change<T> {
+    fn read<'a>(
+        old: Option<&'a str>,
+        new: &'a str,
+        view: fn(&'static str, &'a str) -> Result<T, Unreadable>,
+    ) -> Result<Box<Self>, Unreadable> {
+        let old = old.map(|old| view("oldObject", old)).transpose()?;
+        Ok(Box::new(Self { old, new: Some(view("object", new)?) }))
+    }
+}
+
 /// The object that a request changes.
 #[derive(Debug, Clone)]
 pub enum Subject<'a> {
@@ -372,38 +382,10 @@ impl<'a> Request<'a> {
         old: Option<&'a str>,
         new: Option<&'a str>,
     ) -> Result<Self, Unreadable> {
-        match kind {
-            Kind::GarageCluster => {
-                let (old, new) = (old.map(SentCluster::of), new.map(SentCluster::of));
-                Self::from_sent(operation, addressed, subresource, old, new)
-            }
-            Kind::GarageNode => Self::from_sent(
-                operation,
-                addressed,
-                subresource,
-                old.map(SentNode::of),
-                new.map(SentNode::of),
-            ),
+        if let (Kind::GarageCluster, "scale", Some(old), Some(new)) = (kind, subresource, old, new) {
+            let subject = Subject::Cluster(Change::read(Some(old), new, ClusterView::from_scale)?);
+            return Ok(Self { operation, addressed, subject });
         }
-    }
-
-    /// The same from objects that were read with the review around them.
-    ///
-    /// # Errors
-    /// As [`Request::from_json`].
-    pub fn from_sent<Object: Sent<'a>>(
-        operation: Operation,
-        addressed: Version,
-        subresource: &str,
-        old: Option<Object>,
-        new: Option<Object>,
-    ) -> Result<Self, Unreadable> {
-        let (old, new) = match (old, new) {
-            (Some(old), Some(new)) if subresource == "scale" => {
-                return Ok(Self { operation, addressed, subject: Object::scaled(old, new)? });
-            }
-            objects => objects,
-        };
         let is_validated = matches!(operation, Operation::Create | Operation::Update)
             && matches!(subresource, "" | "status");
         if !is_validated {
@@ -414,7 +396,11 @@ impl<'a> Request<'a> {
             Operation::Create => None,
             _ => Some(old.ok_or(Unreadable::Missing { what: "oldObject" })?),
         };
-        Ok(Self { operation, addressed, subject: Object::subject(old, new)? })
+        let subject = match kind {
+            Kind::GarageCluster => Subject::Cluster(Change::read(old, new, ClusterView::from_json)?),
+            Kind::GarageNode => Subject::Node(Change::read(old, new, NodeView::from_json)?),
+        };
+        Ok(Self { operation, addressed, subject })
     }
 }
 

@@ -1,81 +1,24 @@
 //! Builds the view of an object directly from its JSON.
 //!
 //! A review contains whole objects, often two. The rules read only a few annotations and fields of `spec` and `status`. The
-//! parser scans the text once and skips everything else without copying it.
+//! parser skips everything else without copying it.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use serde::Deserialize;
 use serde::de::{self, IgnoredAny, MapAccess, Visitor};
+use serde_json::value::RawValue;
 
+use super::RebuildProgress;
 use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
-use super::{Change, RebuildProgress, Subject};
 use crate::operations::removal::RemovalPhase;
 use crate::reports::running::RunningConfig;
 use crate::reports::status::SpentRequests;
 use crate::resources::convert::Version;
 use crate::resources::spec::{DatabaseEngine, MaintenanceSpec, RedundancyVerification};
 use crate::resources::v1beta2::StorageTier;
-use crate::text::json::{self, Ahead, Raw, Text};
-
-/// An object within a text that [`json::from_str`] parses. Its errors are reported only if a rule needs the object.
-pub trait Sent<'a>: Deserialize<'a> {
-    /// Extracts the fields that the rules read from `old` and `new`.
-    ///
-    /// # Errors
-    /// One of them is of another shape or version.
-    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable>;
-
-    /// The same for a change through the `scale` subresource, whose objects are of the kind Scale.
-    ///
-    /// # Errors
-    /// One of them is of another shape.
-    fn scaled(_old: Self, _new: Self) -> Result<Subject<'a>, Unreadable> {
-        Ok(Subject::Nothing)
-    }
-}
-
-/// A GarageCluster of either version.
-#[derive(Deserialize)]
-pub struct SentCluster<'a>(#[serde(borrow)] Ahead<'a, Box<Object<'a, ClusterSpec<'a>, ClusterStatus>>>);
-
-/// A GarageNode.
-#[derive(Deserialize)]
-pub struct SentNode<'a>(#[serde(borrow)] Ahead<'a, Box<Object<'a, NodeSpec<'a>, NodeStatus>>>);
-
-impl<'a> Sent<'a> for SentCluster<'a> {
-    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable> {
-        let old = old.map(|old| old.view("oldObject")).transpose()?;
-        Ok(Subject::Cluster(Box::new(Change { old, new: Some(new.view("object")?) })))
-    }
-
-    fn scaled(old: Self, new: Self) -> Result<Subject<'a>, Unreadable> {
-        let (old, new) = (Some(old.scale("oldObject")?), Some(new.scale("object")?));
-        Ok(Subject::Cluster(Box::new(Change { old, new })))
-    }
-}
-
-impl<'a> Sent<'a> for SentNode<'a> {
-    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable> {
-        let old = old.map(|old| old.view("oldObject")).transpose()?;
-        Ok(Subject::Node(Box::new(Change { old, new: Some(new.view("object")?) })))
-    }
-}
-
-impl<'a> ClusterView<'a> {
-    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
-    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
-        SentCluster::of(json).view(what)
-    }
-}
-
-impl<'a> NodeView<'a> {
-    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
-    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
-        SentNode::of(json).view(what)
-    }
-}
+use crate::text::json::Text;
 
 impl<'de: 'a, 'a> Deserialize<'de> for Annotations<'a> {
     fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -111,20 +54,20 @@ struct Meta<'a> {
     #[serde(borrow)]
     annotations: Option<Annotations<'a>>,
     #[serde(borrow)]
-    labels: Option<Raw<'a>>,
+    labels: Option<&'a RawValue>,
     #[serde(borrow)]
-    managed_fields: Option<Raw<'a>>,
+    managed_fields: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Object<'a, Spec, Status> {
+struct Object<'a, Status> {
     #[serde(borrow)]
     api_version: Option<Text<'a>>,
     #[serde(borrow)]
     metadata: Option<Meta<'a>>,
     #[serde(borrow)]
-    spec: Option<Ahead<'a, Spec>>,
+    spec: Option<&'a RawValue>,
     status: Option<Status>,
 }
 
@@ -134,7 +77,7 @@ struct ClusterSpec<'a> {
     #[serde(borrow)]
     storage: Option<StorageSpec<'a>>,
     #[serde(borrow)]
-    gateway: Option<Raw<'a>>,
+    gateway: Option<&'a RawValue>,
     replicas: Option<i64>,
     #[serde(borrow)]
     layout_policy: Option<Text<'a>>,
@@ -171,14 +114,14 @@ struct UpdateStrategy<'a> {
 #[serde(default, rename_all = "camelCase")]
 struct StorageSpec<'a> {
     #[serde(borrow)]
-    node_local_pools: Option<Ahead<'a, Vec<Pool<'a>>>>,
+    node_local_pools: Option<&'a RawValue>,
     replicas: Option<i64>,
     #[serde(borrow)]
     layout_policy: Option<Text<'a>>,
     #[serde(borrow)]
-    metadata: Option<Raw<'a>>,
+    metadata: Option<&'a RawValue>,
     #[serde(borrow)]
-    data: Option<Raw<'a>>,
+    data: Option<&'a RawValue>,
 }
 
 #[derive(Default, Deserialize)]
@@ -316,7 +259,7 @@ struct NodeSpec<'a> {
     gateway: Option<bool>,
     external: Option<IgnoredAny>,
     #[serde(borrow)]
-    storage: Option<Raw<'a>>,
+    storage: Option<&'a RawValue>,
     maintenance: Option<MaintenanceSpec>,
 }
 
@@ -336,60 +279,55 @@ struct NodeStatus {
     bound_volumes: Option<crate::storage::claims::BoundVolumes>,
 }
 
-fn read<'a, T: Deserialize<'a>>(what: &'static str, ahead: Ahead<'a, T>) -> Result<T, Unreadable> {
-    let text = ahead.text;
-    ahead.read().map_err(|e| Unreadable::from_json(what, text, e))
+fn read<'a, T: Deserialize<'a>>(what: &'static str, json: &'a str) -> Result<T, Unreadable> {
+    serde_json::from_str(json).map_err(|error| Unreadable::from_json(what, &error))
 }
 
 fn read_or_default<'a, T: Deserialize<'a> + Default>(
     what: &'static str,
-    ahead: Option<Ahead<'a, T>>,
+    json: Option<&'a RawValue>,
 ) -> Result<T, Unreadable> {
-    ahead.map_or_else(|| Ok(T::default()), |ahead| read(what, ahead))
+    json.map_or_else(|| Ok(T::default()), |json| read(what, json.get()))
 }
 
-impl<'a> SentCluster<'a> {
-    pub(super) const fn of(json: &'a str) -> Self {
-        Self(Ahead::unread(json))
-    }
-
+impl<'a> ClusterView<'a> {
     /// A Scale, as a cluster of which only the name and the number of replicas are known. It omits a zero.
-    fn scale(self, what: &'static str) -> Result<ClusterView<'a>, Unreadable> {
-        let object = *read(what, self.0)?;
+    pub(super) fn from_scale(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
+        let object: Object<'_, IgnoredAny> = read(what, json)?;
         let meta = object.metadata.unwrap_or_default();
         Ok(ClusterView {
             namespace: meta.namespace.unwrap_or_default().0,
             name: meta.name.unwrap_or_default().0,
             storage: true,
-            replicas: read_or_default(what, object.spec)?.replicas.unwrap_or(0),
+            replicas: read_or_default::<ClusterSpec<'_>>(what, object.spec)?.replicas.unwrap_or(0),
             ..ClusterView::default()
         })
     }
 
-    fn view(self, what: &'static str) -> Result<ClusterView<'a>, Unreadable> {
-        let json = self.0.text;
-        let object = *read(what, self.0)?;
+    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
+    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
+        let object: Object<'_, ClusterStatus> = read(what, json)?;
         let version = object
             .api_version
             .as_deref()
             .and_then(Version::from_api_version)
             .ok_or(Unreadable::Version { what, known: "garage.rajsingh.info/v1beta1 or v1beta2" })?;
-        let spec_bytes = object.spec.as_ref().map_or(0, |spec| spec.text.len());
-        let spec = read_or_default(what, object.spec)?;
+        let spec_bytes = object.spec.map_or(0, |spec| spec.get().len());
+        let spec: ClusterSpec<'_> = read_or_default(what, object.spec)?;
         let meta = object.metadata.unwrap_or_default();
         let annotations = meta.annotations.unwrap_or_default();
         let storage_here = spec.storage.is_some();
         let storage_spec = spec.storage.unwrap_or_default();
-        let pools_text = storage_spec.node_local_pools.as_ref().map(|pools| pools.text);
+        let pools_text = storage_spec.node_local_pools.map(RawValue::get);
 
         let (storage, pools) = match version {
             Version::V1beta2 => {
-                let pools = read_or_default(what, storage_spec.node_local_pools)?;
+                let pools: Vec<Pool<'_>> = read_or_default(what, storage_spec.node_local_pools)?;
                 let names = pools.into_iter().map(|p| p.name).collect();
                 (storage_here, names)
             }
             Version::V1beta1 => {
-                let gateway = spec.gateway.is_some_and(|g| g.0 == "true");
+                let gateway = spec.gateway.is_some_and(|g| g.get() == "true");
                 let handle = spec.connect_to.is_some()
                     && spec.replicas.unwrap_or(0) == 0
                     && storage_spec.metadata.is_none()
@@ -443,10 +381,10 @@ impl<'a> SentCluster<'a> {
                 spec_bytes,
                 storage: storage_here,
                 pools: pools_text,
-                volumes: [storage_spec.metadata, storage_spec.data].map(|volume| volume.map(|r| r.0)),
-                gateway: spec.gateway.map(|r| r.0),
-                labels: meta.labels.map(|r| r.0),
-                managed_fields: meta.managed_fields.map(|r| r.0),
+                volumes: [storage_spec.metadata, storage_spec.data].map(|volume| volume.map(RawValue::get)),
+                gateway: spec.gateway.map(RawValue::get),
+                labels: meta.labels.map(RawValue::get),
+                managed_fields: meta.managed_fields.map(RawValue::get),
             }),
             annotations,
         })
@@ -455,7 +393,7 @@ impl<'a> SentCluster<'a> {
 
 /// The names in a pools carrier, copied: the carrier's text is an escaped string inside the object.
 fn carried_pool_names<'a>(carrier: &str) -> Vec<Cow<'a, str>> {
-    let pools: Vec<Pool<'_>> = json::from_str(carrier).unwrap_or_default();
+    let pools: Vec<Pool<'_>> = serde_json::from_str(carrier).unwrap_or_default();
     pools.into_iter().map(|p| Cow::Owned(p.name.into_owned())).collect()
 }
 
@@ -473,17 +411,14 @@ impl From<ServiceStatus> for Service {
     }
 }
 
-impl<'a> SentNode<'a> {
-    pub(super) const fn of(json: &'a str) -> Self {
-        Self(Ahead::unread(json))
-    }
-
-    fn view(self, what: &'static str) -> Result<NodeView<'a>, Unreadable> {
-        let object = *read(what, self.0)?;
+impl<'a> NodeView<'a> {
+    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
+    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
+        let object: Object<'_, NodeStatus> = read(what, json)?;
         if object.api_version.as_deref() != Some("garage.rajsingh.info/v1beta1") {
             return Err(Unreadable::Version { what, known: "garage.rajsingh.info/v1beta1" });
         }
-        let spec = read_or_default(what, object.spec)?;
+        let spec: NodeSpec<'_> = read_or_default(what, object.spec)?;
         let meta = object.metadata.unwrap_or_default();
         let namespace = meta.namespace.unwrap_or_default().0;
         let annotations = meta.annotations.unwrap_or_default();
@@ -499,7 +434,7 @@ impl<'a> SentNode<'a> {
             foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
             pool_backed,
             on_claims: !pool_backed && spec.gateway != Some(true) && spec.external.is_none(),
-            storage: spec.storage.map(|r| r.0),
+            storage: spec.storage.map(RawValue::get),
             suspended: spec.maintenance.is_some_and(|it| it.suspended == Some(true)),
             pool: spec.node_local_pool_name.unwrap_or_default().0,
             kubernetes_node: spec.kubernetes_node_name.unwrap_or_default().0,

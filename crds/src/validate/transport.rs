@@ -2,13 +2,13 @@
 
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::Rule;
 use super::about::{About, Refused};
 use super::view::{Annotations, ClusterView, RawCluster};
 use crate::names::annotation::cluster as key;
 use crate::resources::convert::{MAX_ANNOTATIONS, Version, convert_raw};
-use crate::text::json::{self, Raw};
 
 const WORDS: [&str; 2] = [key::GATEWAY_TIER_PRESENT, key::NODE_LOCAL_POOLS_PRESENT];
 
@@ -137,13 +137,13 @@ fn nothing_left_over(
 #[serde(default, rename_all = "camelCase")]
 struct GatewayOnly<'a> {
     #[serde(borrow)]
-    rpc_public_addr: Option<Raw<'a>>,
+    rpc_public_addr: Option<&'a RawValue>,
     #[serde(borrow)]
-    readiness_probe: Option<Raw<'a>>,
+    readiness_probe: Option<&'a RawValue>,
     #[serde(borrow)]
-    env: Option<Raw<'a>>,
+    env: Option<&'a RawValue>,
     #[serde(borrow)]
-    env_from: Option<Raw<'a>>,
+    env_from: Option<&'a RawValue>,
 }
 
 /// A v1beta1 request, seen as v1beta2: the pools, and what is carried of the gateway tier, are as before.
@@ -198,9 +198,9 @@ fn same_json(a: Option<&str>, b: Option<&str>) -> bool {
 
 /// `None`: a gateway of another shape.
 fn gateway_only(gateway: Option<&str>) -> Option<[Option<&str>; 4]> {
-    let parts: Option<GatewayOnly<'_>> = json::from_str(gateway.unwrap_or("null")).ok()?;
+    let parts: Option<GatewayOnly<'_>> = serde_json::from_str(gateway.unwrap_or("null")).ok()?;
     let GatewayOnly { rpc_public_addr, readiness_probe, env, env_from } = parts.unwrap_or_default();
-    Some([rpc_public_addr, readiness_probe, env, env_from].map(|part| part.map(|raw| raw.0)))
+    Some([rpc_public_addr, readiness_probe, env, env_from].map(|part| part.map(RawValue::get)))
 }
 
 /// The view in the other version stays within Kubernetes' limit, or at least does not grow.

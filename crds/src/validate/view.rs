@@ -9,7 +9,6 @@ use crate::reports::running::RunningConfig;
 use crate::reports::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
 use crate::resources::convert::Version;
 use crate::resources::spec::{DatabaseEngine, RedundancyVerification};
-use crate::text::json;
 
 /// Why a request or object could not be read. The text never holds a value of the payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,10 +42,9 @@ pub enum Unreadable {
 }
 
 impl Unreadable {
-    /// From the error that reading `text` gave.
-    pub fn from_json(what: &'static str, text: &str, error: json::Error) -> Self {
-        let (line, column) = error.position(text);
-        Self::Json { what, syntax: error.is_syntax(), line, column }
+    /// From the parser's error, without its message, which may quote the payload.
+    pub fn from_json(what: &'static str, error: &serde_json::Error) -> Self {
+        Self::Json { what, syntax: !error.is_data(), line: error.line(), column: error.column().max(1) }
     }
 }
 

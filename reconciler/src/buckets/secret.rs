@@ -8,6 +8,7 @@ use holdfast_crds::buckets::{
     BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material,
 };
 use holdfast_crds::names::label;
+use holdfast_crds::text::encoding::decode;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -49,9 +50,9 @@ impl Addresses {
 }
 
 /// The text of an entry, without surrounding white space.
-pub(crate) fn entry<'a>(secret: &'a Secret, name: &str) -> Option<&'a str> {
-    let text = std::str::from_utf8(&secret.data.as_ref()?.get(name)?.0).ok()?;
-    Some(text.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty())
+pub(crate) fn entry(secret: &Secret, name: &str) -> Option<String> {
+    let text = decode(&secret.data.as_ref()?.get(name)?.0).ok()?;
+    Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 pub(crate) fn is_controlled_by(secret: &ObjectMeta, key: &GarageKey) -> bool {
@@ -117,7 +118,7 @@ pub(crate) fn credentials(secret: &Secret, import: Option<&ImportKey>) -> Result
     let name = Name::of(secret);
     let read = |entry_name: &str| {
         let missing = || Failure::new(format!("Secret {name} has no entry {entry_name}; add it"));
-        entry(secret, entry_name).map(str::to_owned).ok_or_else(missing)
+        entry(secret, entry_name).ok_or_else(missing)
     };
     let [id, key] = import.map_or([ID_ENTRY, SECRET_ENTRY], ImportKey::entries);
     let credentials = Credentials { id: read(id)?, secret: SecretKey(read(key)?) };
@@ -182,6 +183,7 @@ pub(crate) fn render(
     let (id, secret) = (&credentials.id, &credentials.secret.0);
     let file = format!("[{}]\naws_access_key_id={id}\naws_secret_access_key={secret}\n", template.profile());
     let data = template.entries().into_iter().filter_map(|(name, entry)| {
+        let kept = kept(name);
         let value = match entry {
             SecretEntry::AccessKeyId => id,
             SecretEntry::SecretAccessKey => secret,
@@ -189,11 +191,11 @@ pub(crate) fn render(
             SecretEntry::Host => host?,
             SecretEntry::Scheme => scheme?,
             SecretEntry::Region => &addresses.region,
-            SecretEntry::Bucket => bucket.or_else(|| kept(name))?,
+            SecretEntry::Bucket => bucket.or(kept.as_deref())?,
             SecretEntry::CredentialsFile => &file,
-            SecretEntry::WebsiteUrl => object
-                .and_then(|bucket| bucket.status.as_ref()?.website_url.as_deref())
-                .or_else(|| kept(name))?,
+            SecretEntry::WebsiteUrl => {
+                object.and_then(|bucket| bucket.status.as_ref()?.website_url.as_deref()).or(kept.as_deref())?
+            }
             SecretEntry::Fixed(value) => value,
         };
         Some((name.to_owned(), value.to_owned()))

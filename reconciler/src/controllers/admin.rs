@@ -95,7 +95,7 @@ pub(super) fn endpoint_client(
             .map_err(|error| format!("entry {CA_ENTRY} of Secret {} is invalid: {error}", source.name))?,
         None => context.http.clone(),
     };
-    Ok(garage::Client::at(&http, url, garage::Secret::new(token)))
+    Ok(garage::Client::at(&http, url, garage::Secret::new(&token)))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use holdfast_crds::ids::NodeId;
 
 use super::database::FULL_TABLES;
 use super::known::CALLS;
-use super::metrics::{ByPeer, FAILURES, REFUSED, Sample, TABLE_SYNC, TIMED_OUT, WRITES, sample};
+use super::metrics::{ByPeer, FAILURES, REFUSED, Sample, TABLE_SYNC, TIMED_OUT, WRITES, lines, sample};
 
 /// The tables that a read of an object needs. A tables repair syncs them.
 pub(crate) const SHARDED_TABLES: [&str; 3] = ["object", "version", "block_ref"];
@@ -51,16 +51,15 @@ impl Counters {
     pub fn read(page: &str) -> Option<Self> {
         let mut all = Self::default();
         let (mut queued, mut errored, mut rows) = (None, None, BTreeMap::new());
-        for line in page.lines().map(str::trim) {
-            let (name, rest) = line.split_at(line.find(['{', ' ']).unwrap_or(line.len()));
+        for (name, line) in lines(page) {
             match name {
-                "block_resync_queue_length" => queued = Some(sample(rest)?.value),
-                "block_resync_errored_blocks" => errored = Some(sample(rest)?.value),
-                "block_bytes_written" => all.bytes_written = sample(rest)?.value,
-                "table_size" => rows.extend([sample(rest).map(|it| (it.table, it.value))?]),
-                "table_internal_update_counter" => all.count_rows(&sample(rest)?, false),
-                "table_sync_items_received" => all.count_rows(&sample(rest)?, true),
-                _ if name == CALLS || FAILURES.contains(&name) => all.count_calls(name, &sample(rest)?)?,
+                "block_resync_queue_length" => queued = Some(sample(line)?.value),
+                "block_resync_errored_blocks" => errored = Some(sample(line)?.value),
+                "block_bytes_written" => all.bytes_written = sample(line)?.value,
+                "table_size" => rows.extend([sample(line).map(|it| (it.table, it.value))?]),
+                "table_internal_update_counter" => all.count_rows(&sample(line)?, false),
+                "table_sync_items_received" => all.count_rows(&sample(line)?, true),
+                _ if name == CALLS || FAILURES.contains(&name) => all.count_calls(name, &sample(line)?)?,
                 _ => {}
             }
         }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
+use prometheus_parse::{Labels, Scrape, Value};
 
 use super::answers::Requests;
 use super::known::is_known_page;
@@ -37,22 +38,12 @@ impl FailedCalls {
             return None;
         }
         let mut failed = Self::default();
-        for line in page.lines() {
-            let line = line.trim();
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
-            let name = line.split(['{', ' ']).next().unwrap_or_default();
-            if FAILURES.contains(&name) {
-                let sample = sample(&line[name.len()..]).filter(|sample| !sample.endpoint.is_empty())?;
-                let calls = if sample.endpoint.starts_with(TABLE_SYNC) {
-                    &mut failed.syncs
-                } else if WRITES.iter().any(|endpoint| sample.endpoint.starts_with(endpoint)) {
-                    &mut failed.writes
-                } else {
-                    continue;
-                };
-                calls.add(&sample)?;
+        for (_, line) in lines(page).filter(|(name, _)| FAILURES.contains(name)) {
+            let sample = sample(line).filter(|sample| !sample.endpoint.is_empty())?;
+            if sample.endpoint.starts_with(TABLE_SYNC) {
+                failed.syncs.add(&sample)?;
+            } else if WRITES.iter().any(|endpoint| sample.endpoint.starts_with(endpoint)) {
+                failed.writes.add(&sample)?;
             }
         }
         Some(failed)
@@ -62,18 +53,19 @@ impl FailedCalls {
 /// The node's S3 requests since its start. A missing metric means none, so call this only for a known page.
 pub fn requests(page: &str) -> Requests {
     let (mut answered, mut seconds, mut failed) = (0.0, 0.0, 0.0);
-    for line in page.lines().filter(|line| line.starts_with("api_s3_")) {
-        let Some((labels, rest)) = line.rsplit_once('}') else { continue };
-        let Some(value) = rest.split_whitespace().next().and_then(|value| value.parse::<f64>().ok()) else {
-            continue;
+    for (name, line) in lines(page) {
+        let sum = match name {
+            "api_s3_request_duration_count" => &mut answered,
+            "api_s3_request_duration_sum" => &mut seconds,
+            "api_s3_error_counter" => &mut failed,
+            _ => continue,
         };
-        if labels.starts_with("api_s3_request_duration_count") {
-            answered += value;
-        } else if labels.starts_with("api_s3_request_duration_sum") {
-            seconds += value;
-        } else if labels.starts_with("api_s3_error_counter") && labels.contains("status_code=\"5") {
-            failed += value;
-        }
+        // Errors of the client do not count.
+        let counted = parse(line).filter(|(labels, _)| {
+            name != "api_s3_error_counter"
+                || labels.get("status_code").is_some_and(|code| code.starts_with('5'))
+        });
+        *sum += counted.map_or(0.0, |(_, value)| value);
     }
     // NaN and negative values become zero.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
@@ -94,8 +86,7 @@ pub(crate) fn corrupt_blocks(page: &str) -> Option<u64> {
 
 /// A counter without labels. It has no line until it first rises.
 fn counter(page: &str, name: &str) -> Option<u64> {
-    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value.map_or(Some(0), |value| value.trim().parse().ok())
+    lines(page).find(|(found, _)| *found == name).map_or(Some(0), |(_, line)| Some(sample(line)?.value))
 }
 
 /// Calls of one kind.
@@ -135,50 +126,29 @@ pub(super) struct Sample {
     pub(super) value: u64,
 }
 
-/// Reads `{label="value",…} count`.
-pub(super) fn sample(rest: &str) -> Option<Sample> {
-    let (mut endpoint, mut table, mut to) = (String::new(), String::new(), String::new());
-    let mut chars = rest.char_indices().peekable();
-    let mut after = 0;
-    if chars.next_if(|&(_, c)| c == '{').is_some() {
-        loop {
-            while chars.next_if(|&(_, c)| c == ',' || c == ' ').is_some() {}
-            if let Some((end, _)) = chars.next_if(|&(_, c)| c == '}') {
-                after = end + 1;
-                break;
-            }
-            let mut label = String::new();
-            loop {
-                match chars.next()? {
-                    (_, '=') => break,
-                    (_, c) => label.push(c),
-                }
-            }
-            chars.next_if(|&(_, c)| c == '"')?;
-            let mut value = String::new();
-            loop {
-                match chars.next()? {
-                    (_, '"') => break,
-                    (_, '\\') => value.push(chars.next()?.1),
-                    (_, c) => value.push(c),
-                }
-            }
-            match label.trim() {
-                "rpc_endpoint" => endpoint = value,
-                "table_name" => table = value,
-                "to" => to = value,
-                _ => {}
-            }
-        }
-    }
-    // A time stamp may follow the value.
-    let value: f64 = rest[after..].split_whitespace().next()?.parse().ok()?;
+/// Reads a line of a counter or a gauge. `None` if it is malformed, or its value is not a count.
+pub(super) fn sample(line: &str) -> Option<Sample> {
+    let (labels, value) = parse(line)?;
+    let label = |name| labels.get(name).unwrap_or_default().to_owned();
     // 2^53: above it a float no longer counts single calls.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    (value.is_finite() && (0.0..9.0e15).contains(&value)).then_some(Sample {
-        endpoint,
-        table,
-        to,
+    (0.0..9.0e15).contains(&value).then(|| Sample {
+        endpoint: label("rpc_endpoint"),
+        table: label("table_name"),
+        to: label("to"),
         value: value as u64,
     })
+}
+
+/// Parses one line at a time, because in a whole page the parser skips a malformed line, and a lost failure would count as none.
+fn parse(line: &str) -> Option<(Labels, f64)> {
+    let sample = Scrape::parse(std::iter::once(Ok(line.to_owned()))).ok()?.samples.pop()?;
+    // Without its `# TYPE` line, every sample is untyped.
+    let Value::Untyped(value) = sample.value else { return None };
+    Some((sample.labels, value))
+}
+
+/// The lines of a page, each with the name of its metric. Most are not needed, and are never parsed.
+pub(super) fn lines(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    page.lines().map(str::trim).map(|line| (line.split(['{', ' ']).next().unwrap_or_default(), line))
 }

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use holdfast_crds::text::encoding::decode;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -127,8 +128,8 @@ impl Config {
 
 fn parse(bytes: &[u8], file: &Path) -> Result<Config, String> {
     let path = file.display().to_string();
-    let text = text_of(bytes).map_err(|why| format!("{path}: {why}"))?;
-    match toml::from_str::<Config>(text) {
+    let text = decode(bytes).map_err(|why| format!("{path}: {why}"))?;
+    match toml::from_str::<Config>(&text) {
         Ok(config) => Ok(Config { path: (!text.trim().is_empty()).then_some(path), ..config }),
         Err(error) => {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
@@ -144,15 +145,6 @@ fn parse(bytes: &[u8], file: &Path) -> Result<Config, String> {
             Err(format!("{path}, line {}: {why}", number + 1))
         }
     }
-}
-
-/// The text of a file, without a byte order mark.
-pub(super) fn text_of(bytes: &[u8]) -> Result<&str, &'static str> {
-    if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
-        return Err("the file is UTF-16: save it as UTF-8");
-    }
-    let text = std::str::from_utf8(bytes).map_err(|_| "the file is not UTF-8 text")?;
-    Ok(text.trim_start_matches('\u{feff}'))
 }
 
 /// The form of the placeholder in a value. It is never the value itself, which may be a secret after all.

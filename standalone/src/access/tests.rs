@@ -89,7 +89,6 @@ fn with_config(text: impl AsRef<[u8]>, environment: &[(&str, &str)]) -> Result<A
 
 #[test]
 fn a_configuration_that_cannot_be_used_gets_a_message_with_the_cause() {
-    let utf16: Vec<u8> = "\u{feff}[admin]\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (text, words) in [
         (
             &b"# managed\n\nreplication_factor = {{ factor }}\n"[..],
@@ -104,7 +103,7 @@ fn a_configuration_that_cannot_be_used_gets_a_message_with_the_cause() {
             b"[admin]\nadmin_token_file = '/no/such/file'",
             &["/no/such/file", "admin_token_file in", "--admin-token-file"],
         ),
-        (&utf16, &["UTF-16"]),
+        (b"# Gr\xf6\xdfe\n", &["not UTF-8", "save it as UTF-8"]),
     ] {
         let what = with_config(text, &[]).unwrap_err().what;
         assert!(words.iter().all(|word| what.contains(word)), "{words:?}: {what}");
@@ -113,10 +112,11 @@ fn a_configuration_that_cannot_be_used_gets_a_message_with_the_cause() {
 
 #[test]
 fn a_file_from_windows_gives_the_same_result() {
-    let access =
-        with_config("\u{feff}[admin]\r\napi_bind_addr = '[::]:3902' #\r\nadmin_token = 'x'\r\n", &[])
-            .unwrap();
-    assert_eq!((access.admin, access.addresses[0].to_string()), (Secret::new("x"), "a:3902".to_owned()));
+    let text = "\u{feff}[admin]\r\napi_bind_addr = '[::]:3902' #\r\nadmin_token = 'x'\r\n";
+    for bytes in [Vec::from(text), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+        let access = with_config(bytes, &[]).unwrap();
+        assert_eq!((access.admin, access.addresses[0].to_string()), (Secret::new("x"), "a:3902".to_owned()));
+    }
 }
 
 #[test]

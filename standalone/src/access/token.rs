@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use holdfast_crds::text::encoding::decode;
 use holdfast_reconciler::garage::Secret;
 
-use super::config::{placeholder, text_of};
+use super::config::placeholder;
 
 /// What messages may say about a token.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,11 +46,11 @@ impl Token {
     pub(crate) fn read(file: &Path, named_by: &str) -> Result<Self, String> {
         let from = format!("{} ({named_by})", file.display());
         let bytes = std::fs::read(file).map_err(|error| format!("{from}: {error}"))?;
-        let text = text_of(&bytes).map_err(|why| format!("{from}: {why}"))?;
+        let text = decode(&bytes).map_err(|why| format!("{from}: {why}"))?;
         if text.trim().is_empty() {
             return Err(format!("{from}: the token is empty"));
         }
-        Ok(Self::new(text, from))
+        Ok(Self::new(&text, from))
     }
 
     /// The token that Garage's configuration at `path` sets with the key `key`, or `key_file`.

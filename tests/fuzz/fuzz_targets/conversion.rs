@@ -24,7 +24,7 @@ fuzz_target!(|data: &[u8]| {
     }
     let mut new = Vec::new();
     let back = convert_raw(&old, Version::V1beta2, &mut new);
-    // Conversion may accept deeper nesting than serde_json does.
+    // Conversion copies nesting that is too deep for a `Value`.
     let Ok(before) = serde_json::from_slice::<Value>(data) else { return };
     serde_json::from_slice::<Value>(&old).expect("the result is JSON");
     if before.get("apiVersion").and_then(Value::as_str) == Some(Version::V1beta2.api_version()) {

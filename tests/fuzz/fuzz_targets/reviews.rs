@@ -2,7 +2,6 @@
 #![no_main]
 
 use holdfast_crds::resources::convert::{Version, review};
-use holdfast_crds::text::json;
 use holdfast_crds::validate::{ClusterView, Kind, Lookup, Operation, Request, validate};
 use libfuzzer_sys::fuzz_target;
 use serde_json::Value;
@@ -18,7 +17,6 @@ fuzz_target!(|data: &[u8]| {
         assert!(out.is_empty());
     }
     let Ok(text) = std::str::from_utf8(data) else { return };
-    assert_eq!(json::from_str::<Value>(text).ok(), serde_json::from_str::<Value>(text).ok());
     let _ = ClusterView::from_json("object", text);
     for kind in [Kind::GarageCluster, Kind::GarageNode] {
         for old in [None, Some("{}"), Some(text)] {

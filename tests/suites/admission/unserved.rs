@@ -79,7 +79,9 @@ pub async fn an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_
     // An API server such as 1.34 also fills a watch cache for the unserved version, and retries every second if that fails.
     let mut conversions = Vec::new();
     for (_, webhooks) in replicas(&bed).await? {
-        let page = reqwest::get(format!("http://{}/metrics", SocketAddr::new(webhooks.ip(), 8080))).await?;
+        let page =
+            holdfast_tests::http::get(format!("http://{}/metrics", SocketAddr::new(webhooks.ip(), 8080)))
+                .await?;
         let page = page.text().await?;
         let counted =
             |line: &&str| line.starts_with("garage_holdfast_webhook_requests") && line.contains("conver");

@@ -294,7 +294,7 @@ impl Empty {
     }
 
     async fn call(&self, call: &str, body: Option<Value>) -> Result<Value> {
-        let (client, url) = (reqwest::Client::new(), format!("{}/v2/{call}", self.url));
+        let (client, url) = (holdfast_tests::http::client(), format!("{}/v2/{call}", self.url));
         let request = body.map_or_else(|| client.get(&url), |body| client.post(&url).body(body.to_string()));
         Ok(serde_json::from_str(
             &request.bearer_auth(&self.token).send().await?.error_for_status()?.text().await?,

@@ -275,7 +275,7 @@ impl World {
             .bed
             .kubectl(&["-n", "garage-holdfast", "get", "pod", &leader.pod, "-o", "jsonpath={.status.podIP}"])
             .await?;
-        Ok(reqwest::get(format!("http://{ip}:8080/metrics")).await?.text().await?)
+        Ok(holdfast_tests::http::get(format!("http://{ip}:8080/metrics")).await?.text().await?)
     }
 
     /// The sum of the leader's series of a metric that contain `label`.

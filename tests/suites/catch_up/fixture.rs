@@ -147,8 +147,8 @@ impl Fixture {
     }
 
     pub async fn gauge(&self, index: usize, series: &str) -> Result<u64> {
-        let request =
-            reqwest::Client::new().get(format!("http://{}/metrics", self.member(index).await?.admin()));
+        let request = holdfast_tests::http::client()
+            .get(format!("http://{}/metrics", self.member(index).await?.admin()));
         let page = request.timeout(Duration::from_secs(30)).send().await?.error_for_status()?.text().await?;
         Ok(page.lines().find_map(|line| line.strip_prefix(series)).ok_or("no such series")?.trim().parse()?)
     }

@@ -68,8 +68,12 @@ pub async fn add_buckets(admin: &Admin, buckets: &[&str]) -> Result<Client> {
     let client = async |key: &str| -> Result<Client> {
         let (id, secret) =
             (secret(admin, key, "access-key-id").await?, secret(admin, key, "secret-access-key").await?);
-        let client =
-            Client { endpoint: format!("http://{address}:3900"), id, secret, http: reqwest::Client::new() };
+        let client = Client {
+            endpoint: format!("http://{address}:3900"),
+            id,
+            secret,
+            http: holdfast_tests::http::client(),
+        };
         for bucket in buckets {
             client.count(bucket).await?;
         }

@@ -20,7 +20,8 @@ const ALL_QUERIED: &str = "ok  every storage node was queried directly";
 
 pub async fn admin_call(fixture: &Fixture, call: &str, body: Value) -> Result<Value, Error> {
     let url = format!("http://{}/v2/{call}", fixture.garages.nodes[0].admin);
-    let request = reqwest::Client::builder().no_proxy().build()?.post(url).bearer_auth(TOKEN).json(&body);
+    let request =
+        holdfast_tests::http::builder().no_proxy().build()?.post(url).bearer_auth(TOKEN).json(&body);
     Ok(request.send().await?.error_for_status()?.json().await?)
 }
 

@@ -87,7 +87,8 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
 /// Lists the node's block errors and checks only the response's length, because parsing it would add to the time.
 async fn list(node: &Garage) -> Result<(), Error> {
     let url = format!("http://{}/v2/ListBlockErrors?node=self", node.admin);
-    let mut answer = reqwest::Client::new().get(url).bearer_auth(TOKEN).send().await?.error_for_status()?;
+    let mut answer =
+        holdfast_tests::http::client().get(url).bearer_auth(TOKEN).send().await?.error_for_status()?;
     while answer.chunk().await?.is_some() {}
     Ok(())
 }

@@ -505,7 +505,7 @@ async fn purging_a_block_also_deletes_an_object_that_was_written_again() -> Resu
     assert_eq!(store.get("damaged").await?, content);
 
     let url = format!("http://{}/v2/PurgeBlocks?node=self", nodes[0].admin);
-    let purge = reqwest::Client::new().post(url).bearer_auth(TOKEN).json(&[&hash]).send().await?;
+    let purge = holdfast_tests::http::client().post(url).bearer_auth(TOKEN).json(&[&hash]).send().await?;
     let output = purge.error_for_status()?.text().await?;
     assert!(store.get("damaged").await.is_err(), "{output}");
     Ok(())

@@ -83,7 +83,7 @@ pub async fn renamed_metrics_and_workers_are_unread_and_another_major_version_ge
 }
 
 async fn proxy(garage: SocketAddr, rename: Arc<Mutex<Rename>>) -> Result<SocketAddr, Error> {
-    let client = reqwest::Client::builder().no_proxy().build()?;
+    let client = holdfast_tests::http::builder().no_proxy().build()?;
     let forward = async move |request: Request| {
         let (head, body) = request.into_parts();
         let body = axum::body::to_bytes(body, usize::MAX).await?;

@@ -22,37 +22,37 @@ spec:
     served: false
     storage: false
   - additionalPrinterColumns:
-    - jsonPath: '.spec.clusterRef.name'
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: '.status.globalAlias'
+    - jsonPath: .status.globalAlias
       name: Alias
       type: string
-    - jsonPath: '.status.size'
+    - jsonPath: .status.size
       name: Size
       type: string
-    - jsonPath: '.status.quotaUsage.objectCount'
+    - jsonPath: .status.quotaUsage.objectCount
       name: Objects
       type: integer
-    - jsonPath: '.status.websiteEnabled'
+    - jsonPath: .status.websiteEnabled
       name: Website
       type: boolean
-    - jsonPath: '.status.phase'
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="Adopted")].status'
+    - jsonPath: .status.conditions[?(@.type=="Adopted")].status
       name: Adopted
       priority: 1
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="QuotaPressure")].reason'
+    - jsonPath: .status.conditions[?(@.type=="QuotaPressure")].reason
       name: Quota
       priority: 1
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
       type: string
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
@@ -216,7 +216,7 @@ spec:
                     - type: integer
                     - type: string
                     description: The largest total size of the objects.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -250,7 +250,7 @@ spec:
                 status: Unknown
                 reason: Pending
                 message: The operator has not reconciled this object yet
-                lastTransitionTime: '1970-01-01T00:00:00Z'
+                lastTransitionTime: "1970-01-01T00:00:00Z"
             description: The observed state of a bucket.
             properties:
               bucketId:
@@ -273,17 +273,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime
@@ -430,7 +430,7 @@ spec:
                 description: The global alias that the operator is adding.
                 type: string
               phase:
-                description: '`Pending`, `Creating`, `Ready`, `Deleting` or `Failed`.'
+                description: "`Pending`, `Creating`, `Ready`, `Deleting` or `Failed`."
                 type: string
               quotaUsage:
                 description: Usage and limits. A number that is 0 is left out.

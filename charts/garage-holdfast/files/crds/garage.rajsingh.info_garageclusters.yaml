@@ -22,37 +22,37 @@ spec:
     served: false
     storage: false
   - additionalPrinterColumns:
-    - jsonPath: '.spec.replicas'
+    - jsonPath: .spec.replicas
       name: Replicas
       type: integer
-    - jsonPath: '.status.readyReplicas'
+    - jsonPath: .status.readyReplicas
       name: Ready
       type: integer
-    - jsonPath: '.spec.zone'
+    - jsonPath: .spec.zone
       name: Zone
       type: string
-    - jsonPath: '.status.phase'
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="FullyReplicated")].status'
+    - jsonPath: .status.conditions[?(@.type=="FullyReplicated")].status
       name: Replicated
       type: string
-    - jsonPath: '.status.redundancy.scope'
+    - jsonPath: .status.redundancy.scope
       name: Scope
       type: string
-    - jsonPath: '.status.redundancy.storageNodes.verified'
+    - jsonPath: .status.redundancy.storageNodes.verified
       name: Verified
       type: integer
-    - jsonPath: '.status.health.storageNodes'
+    - jsonPath: .status.health.storageNodes
       name: Total
       type: integer
-    - jsonPath: '.status.conditions[?(@.type=="DisruptionAllowed")].status'
+    - jsonPath: .status.conditions[?(@.type=="DisruptionAllowed")].status
       name: Disruptable
       type: string
-    - jsonPath: '.status.operation'
+    - jsonPath: .status.operation
       name: Operation
       type: string
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     deprecated: true
@@ -60,7 +60,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: 'Deprecated: use garage.rajsingh.info/v1beta2, which describes each field.'
+        description: "Deprecated: use garage.rajsingh.info/v1beta2, which describes each field."
         properties:
           apiVersion:
             type: string
@@ -77,7 +77,7 @@ spec:
                       key:
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         type: string
                       optional:
                         type: boolean
@@ -98,7 +98,7 @@ spec:
                       key:
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         type: string
                       optional:
                         type: boolean
@@ -548,13 +548,13 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   size:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   useLocalTZ:
                     type: boolean
@@ -579,7 +579,7 @@ spec:
                       key:
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         type: string
                       optional:
                         type: boolean
@@ -609,7 +609,7 @@ spec:
                       key:
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         type: string
                       optional:
                         type: boolean
@@ -708,13 +708,13 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   lmdbMapSize:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -744,7 +744,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -757,7 +757,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -770,7 +770,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -803,7 +803,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -870,7 +870,7 @@ spec:
                 items:
                   properties:
                     name:
-                      default: ''
+                      default: ""
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -993,7 +993,7 @@ spec:
                       key:
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         type: string
                       optional:
                         type: boolean
@@ -1078,7 +1078,7 @@ spec:
                             key:
                               type: string
                             name:
-                              default: ''
+                              default: ""
                               type: string
                             optional:
                               type: boolean
@@ -1098,7 +1098,7 @@ spec:
                       anyOf:
                       - type: integer
                       - type: string
-                      pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
                     name:
                       type: string
@@ -1205,7 +1205,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -1218,7 +1218,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -1233,7 +1233,7 @@ spec:
                           key:
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             type: string
                           optional:
                             type: boolean
@@ -1353,7 +1353,7 @@ spec:
                               anyOf:
                               - type: integer
                               - type: string
-                              pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             path:
                               type: string
@@ -1399,7 +1399,7 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
                         type: string
@@ -1550,7 +1550,7 @@ spec:
                               anyOf:
                               - type: integer
                               - type: string
-                              pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             path:
                               type: string
@@ -1596,7 +1596,7 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
                         type: string
@@ -1736,7 +1736,7 @@ spec:
                 properties:
                   refillSpeed:
                     enum:
-                    - 'Off'
+                    - "Off"
                     - Slow
                     - Fast
                     type: string
@@ -1770,8 +1770,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
-            - message: 'gateway: true and connectTo must be set together'
-              rule: '(has(self.gateway) && self.gateway) == has(self.connectTo)'
+            - message: "gateway: true and connectTo must be set together"
+              rule: (has(self.gateway) && self.gateway) == has(self.connectTo)
           status:
             default:
               observedGeneration: -1
@@ -1897,17 +1897,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime
@@ -1937,7 +1937,7 @@ spec:
                         format: int32
                         type: integer
                       nodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       observedAt:
                         format: date-time
@@ -1981,7 +1981,7 @@ spec:
                         failure:
                           type: string
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         startedAt:
                           format: date-time
@@ -2021,7 +2021,7 @@ spec:
                     format: int64
                     type: integer
                   nodeId:
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   phase:
                     enum:
@@ -2046,7 +2046,7 @@ spec:
                     type: string
                   waitsForNodeIds:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     maxItems: 256
                     type: array
@@ -2140,7 +2140,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   lostNodes:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   noMajorityAt:
@@ -2297,7 +2297,7 @@ spec:
                     neverScrubbed:
                       type: boolean
                     nodeId:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     observed:
                       type: boolean
@@ -2338,7 +2338,7 @@ spec:
                       member:
                         type: string
                       nodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       replacesData:
                         type: boolean
@@ -2350,12 +2350,12 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   oldDataNodeIds:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   oldNodeIds:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   progressAt:
@@ -2395,7 +2395,7 @@ spec:
                       member:
                         type: string
                       nodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       phase:
                         enum:
@@ -2463,7 +2463,7 @@ spec:
                         member:
                           type: string
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         stoppedAt:
                           format: date-time
@@ -2537,7 +2537,7 @@ spec:
                         member:
                           type: string
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                       required:
                       - completedAt
@@ -2565,7 +2565,7 @@ spec:
                   garageNode:
                     type: string
                   garageNodeId:
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   kubernetesNode:
                     type: string
@@ -2620,10 +2620,10 @@ spec:
                         minimum: 0.0
                         type: integer
                       newNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       oldNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       skippedAt:
                         format: date-time
@@ -2633,7 +2633,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   returnedAs:
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   returnedAt:
                     format: date-time
@@ -2681,7 +2681,7 @@ spec:
                         format: date-time
                         type: string
                       lastRemoteRepairNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       remoteRepairWorkerIds:
                         additionalProperties:
@@ -2723,7 +2723,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         suspectedLoss:
                           properties:
@@ -2778,7 +2778,7 @@ spec:
                     items:
                       properties:
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         reason:
                           enum:
@@ -2836,7 +2836,7 @@ spec:
                           format: date-time
                           type: string
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         observed:
                           type: boolean
@@ -2912,13 +2912,13 @@ spec:
                     properties:
                       completedNodeIds:
                         items:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         maxItems: 256
                         type: array
                         x-kubernetes-list-type: set
                       currentNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       evidence:
                         properties:
@@ -2968,13 +2968,13 @@ spec:
                             type: integer
                           missedNodeIds:
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
                             x-kubernetes-list-type: set
                           missedWritesNodeId:
-                            pattern: '^[0-9a-f]{64}$'
+                            pattern: ^[0-9a-f]{64}$
                             type: string
                           nodeStage:
                             enum:
@@ -3004,7 +3004,7 @@ spec:
                             type: integer
                           resyncBusyNodeIds:
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -3032,14 +3032,14 @@ spec:
                             type: integer
                           tablesDoneNodeIds:
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
                             x-kubernetes-list-type: set
                           tablesRecheckNodeIds:
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -3080,13 +3080,13 @@ spec:
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       startedAt:
                         format: date-time
                         type: string
                       topologyHash:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       trigger:
                         enum:
@@ -3103,7 +3103,7 @@ spec:
                       wasWhole:
                         type: boolean
                       withoutNodeId:
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                     required:
                     - phase
@@ -3187,7 +3187,7 @@ spec:
                     type: string
                   replacedIdentities:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   rpcSecretChanges:
@@ -3214,19 +3214,19 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   totalCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   usedCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -3250,57 +3250,57 @@ spec:
     storage: false
     subresources:
       scale:
-        labelSelectorPath: '.status.scaleSelector'
-        specReplicasPath: '.spec.replicas'
-        statusReplicasPath: '.status.scaleReplicas'
+        labelSelectorPath: .status.scaleSelector
+        specReplicasPath: .spec.replicas
+        statusReplicasPath: .status.scaleReplicas
       status: {}
   - additionalPrinterColumns:
-    - jsonPath: '.status.storageReplicas'
+    - jsonPath: .status.storageReplicas
       name: Storage
       type: integer
-    - jsonPath: '.status.gatewayReplicas'
+    - jsonPath: .status.gatewayReplicas
       name: Gateway
       type: integer
-    - jsonPath: '.status.readyReplicas'
+    - jsonPath: .status.readyReplicas
       name: Ready
       type: integer
-    - jsonPath: '.spec.zone'
+    - jsonPath: .spec.zone
       name: Zone
       type: string
-    - jsonPath: '.status.phase'
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="FullyReplicated")].status'
+    - jsonPath: .status.conditions[?(@.type=="FullyReplicated")].status
       name: Replicated
       type: string
-    - jsonPath: '.status.redundancy.scope'
+    - jsonPath: .status.redundancy.scope
       name: Scope
       type: string
-    - jsonPath: '.status.redundancy.storageNodes.verified'
+    - jsonPath: .status.redundancy.storageNodes.verified
       name: Verified
       type: integer
-    - jsonPath: '.status.health.storageNodes'
+    - jsonPath: .status.health.storageNodes
       name: Total
       type: integer
-    - jsonPath: '.status.conditions[?(@.type=="DisruptionAllowed")].status'
+    - jsonPath: .status.conditions[?(@.type=="DisruptionAllowed")].status
       name: Disruptable
       type: string
-    - jsonPath: '.status.operation'
+    - jsonPath: .status.operation
       name: Operation
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="StorageRolloutReady")].status'
+    - jsonPath: .status.conditions[?(@.type=="StorageRolloutReady")].status
       name: RolledOut
       priority: 1
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="FullyReplicated")].reason'
+    - jsonPath: .status.conditions[?(@.type=="FullyReplicated")].reason
       name: Proof
       priority: 1
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
       type: string
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta2
@@ -3327,7 +3327,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -3355,7 +3355,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -3374,7 +3374,7 @@ spec:
                 description: Block storage settings.
                 properties:
                   compressionLevel:
-                    description: 'The compression level: `none` or a number.'
+                    description: "The compression level: `none` or a number."
                     type: string
                   disableScrub:
                     description: Disables the periodic scrub.
@@ -3394,14 +3394,14 @@ spec:
                     - type: integer
                     - type: string
                     description: Memory for block buffers.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   size:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Size of a block.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   useLocalTZ:
                     description: Whether Garage uses the local time zone instead of UTC.
@@ -3427,7 +3427,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -3466,7 +3466,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -3483,7 +3483,7 @@ spec:
                 properties:
                   engine:
                     default: lmdb
-                    description: '`database.engine`.'
+                    description: "`database.engine`."
                     enum:
                     - lmdb
                     - sqlite
@@ -3494,14 +3494,14 @@ spec:
                     - type: integer
                     - type: string
                     description: Size of Fjall's block cache.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   lmdbMapSize:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Size of the LMDB map.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -3511,7 +3511,7 @@ spec:
                   type: string
                 type: array
               deletionPolicy:
-                description: '`spec.deletionPolicy`.'
+                description: "`spec.deletionPolicy`."
                 enum:
                 - Destroy
                 - Drain
@@ -3524,7 +3524,7 @@ spec:
                     properties:
                       api:
                         default: catalog
-                        description: '`catalog` or `agent`.'
+                        description: "`catalog` or `agent`."
                         enum:
                         - catalog
                         - agent
@@ -3539,7 +3539,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -3556,7 +3556,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -3573,7 +3573,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -3617,7 +3617,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -3649,7 +3649,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gateway:
-                description: 'The gateways: nodes that serve clients and store no objects.'
+                description: "The gateways: nodes that serve clients and store no objects."
                 properties:
                   affinity:
                     description: The Pod's affinity rules.
@@ -4341,7 +4341,7 @@ spec:
                               - type: integer
                               - type: string
                               description: The capacity of this directory.
-                              pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             path:
                               description: The mount path in the Pod.
@@ -4392,14 +4392,14 @@ spec:
                         - type: integer
                         - type: string
                         description: The volume size.
-                        pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
                         description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
-                        description: '`type` of a volume.'
+                        description: "`type` of a volume."
                         enum:
                         - PersistentVolumeClaim
                         - EmptyDir
@@ -4683,7 +4683,7 @@ spec:
                   description: The name of a Secret in the same namespace.
                   properties:
                     name:
-                      default: ''
+                      default: ""
                       description: The name of the Secret.
                       type: string
                   type: object
@@ -4719,7 +4719,7 @@ spec:
                     properties:
                       unverifiedPeersPolicy:
                         default: Block
-                        description: '`drain.unverifiedPeersPolicy`.'
+                        description: "`drain.unverifiedPeersPolicy`."
                         enum:
                         - Block
                         - AssumeConsistent
@@ -4751,7 +4751,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   siteRole:
-                    description: '`layoutManagement.siteRole`.'
+                    description: "`layoutManagement.siteRole`."
                     enum:
                     - Writer
                     - Follower
@@ -4760,7 +4760,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               layoutPolicy:
                 default: Auto
-                description: '`layoutPolicy`.'
+                description: "`layoutPolicy`."
                 enum:
                 - Auto
                 - Manual
@@ -4826,7 +4826,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -4848,7 +4848,7 @@ spec:
                         description: Annotations of the Service.
                         type: object
                       externalTrafficPolicy:
-                        description: '`Cluster` or `Local`.'
+                        description: "`Cluster` or `Local`."
                         type: string
                       labels:
                         additionalProperties:
@@ -4865,7 +4865,7 @@ spec:
                         type: array
                       type:
                         default: ClusterIP
-                        description: '`ClusterIP`, `NodePort` or `LoadBalancer`.'
+                        description: "`ClusterIP`, `NodePort` or `LoadBalancer`."
                         enum:
                         - ClusterIP
                         - NodePort
@@ -4897,7 +4897,7 @@ spec:
                               description: The key in the Secret.
                               type: string
                             name:
-                              default: ''
+                              default: ""
                               description: Name of the Secret.
                               type: string
                             optional:
@@ -4922,7 +4922,7 @@ spec:
                       - type: integer
                       - type: string
                       description: Not supported. Do not set it.
-                      pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
                     name:
                       description: The name of the site.
@@ -4962,7 +4962,7 @@ spec:
                     minimum: 1.0
                     type: integer
                   zoneRedundancyMode:
-                    description: '`replication.zoneRedundancyMode`.'
+                    description: "`replication.zoneRedundancyMode`."
                     enum:
                     - Maximum
                     - AtLeast
@@ -5014,7 +5014,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -5031,7 +5031,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -5051,7 +5051,7 @@ spec:
                             description: The key in the Secret.
                             type: string
                           name:
-                            default: ''
+                            default: ""
                             description: Name of the Secret.
                             type: string
                           optional:
@@ -5603,7 +5603,7 @@ spec:
                               - type: integer
                               - type: string
                               description: The capacity of this directory.
-                              pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             path:
                               description: The mount path in the Pod.
@@ -5654,14 +5654,14 @@ spec:
                         - type: integer
                         - type: string
                         description: The volume size.
-                        pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
                         description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
-                        description: '`type` of a volume.'
+                        description: "`type` of a volume."
                         enum:
                         - PersistentVolumeClaim
                         - EmptyDir
@@ -5840,7 +5840,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   layoutPolicy:
-                    description: '`layoutPolicy`.'
+                    description: "`layoutPolicy`."
                     enum:
                     - Auto
                     - Manual
@@ -5873,7 +5873,7 @@ spec:
                               - type: integer
                               - type: string
                               description: The capacity of this directory.
-                              pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                              pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             path:
                               description: The mount path in the Pod.
@@ -5924,14 +5924,14 @@ spec:
                         - type: integer
                         - type: string
                         description: The volume size.
-                        pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                        pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
                         description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
-                        description: '`type` of a volume.'
+                        description: "`type` of a volume."
                         enum:
                         - PersistentVolumeClaim
                         - EmptyDir
@@ -5943,7 +5943,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: 'The interval between metadata snapshots: `6h` on a new site, none if empty.'
+                    description: "The interval between metadata snapshots: `6h` on a new site, none if empty."
                     type: string
                   metadataFsync:
                     description: Whether Garage calls fsync after metadata writes.
@@ -5961,7 +5961,7 @@ spec:
                           - type: integer
                           - type: string
                           description: The capacity of each member's role. Must be at least 1Ki.
-                          pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                          pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
                         data:
                           description: The data directory on the Node.
@@ -5971,7 +5971,7 @@ spec:
                               type: string
                             hostPathType:
                               default: Directory
-                              description: '`hostPathType`.'
+                              description: "`hostPathType`."
                               enum:
                               - Directory
                               - DirectoryOrCreate
@@ -5990,14 +5990,14 @@ spec:
                                 - type: integer
                                 - type: string
                                 description: The capacity of this directory.
-                                pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                 x-kubernetes-int-or-string: true
                               hostPath:
                                 description: The path on the Node.
                                 type: string
                               hostPathType:
                                 default: Directory
-                                description: '`hostPathType`.'
+                                description: "`hostPathType`."
                                 enum:
                                 - Directory
                                 - DirectoryOrCreate
@@ -6015,7 +6015,7 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-validations:
                             - message: capacity is required unless readOnly is true, and is not allowed with readOnly
-                              rule: '(has(self.readOnly) && self.readOnly) != has(self.capacity)'
+                              rule: (has(self.readOnly) && self.readOnly) != has(self.capacity)
                           maxItems: 32
                           type: array
                           x-kubernetes-list-map-keys:
@@ -6029,7 +6029,7 @@ spec:
                               type: string
                             hostPathType:
                               default: Directory
-                              description: '`hostPathType`.'
+                              description: "`hostPathType`."
                               enum:
                               - Directory
                               - DirectoryOrCreate
@@ -6042,14 +6042,14 @@ spec:
                           description: "The pool's name: a DNS label that is unique in the GarageCluster."
                           maxLength: 63
                           minLength: 1
-                          pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                         network:
                           description: Network settings of the members.
                           properties:
                             rpcPublicAddrTemplate:
                               description: The RPC address of each member, which must contain `{nodeName}`. It keeps the `rpc-address:` tag stable.
-                              pattern: '\{nodeName\}'
+                              pattern: \{nodeName\}
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -7233,7 +7233,7 @@ spec:
                 description: How spec changes are rolled out to pool members.
                 properties:
                   type:
-                    description: '`updateStrategy.type`, in the words of Kubernetes.'
+                    description: "`updateStrategy.type`, in the words of Kubernetes."
                     enum:
                     - RollingUpdate
                     - OnDelete
@@ -7266,9 +7266,9 @@ spec:
                 description: Garage's worker variables.
                 properties:
                   refillSpeed:
-                    description: '`workers.refillSpeed`, the slowest first.'
+                    description: "`workers.refillSpeed`, the slowest first."
                     enum:
-                    - 'Off'
+                    - "Off"
                     - Slow
                     - Fast
                     type: string
@@ -7311,14 +7311,14 @@ spec:
             - message: one of storage, gateway and connectTo is required
               rule: has(self.storage) || has(self.gateway) || has(self.connectTo)
             - message: a gateway tier requires storage or connectTo
-              rule: '!has(self.gateway) || has(self.storage) || has(self.connectTo)'
+              rule: "!has(self.gateway) || has(self.storage) || has(self.connectTo)"
           status:
             default:
               observedGeneration: -1
             description: The observed state of a GarageCluster. It is the same in both versions.
             properties:
               activeRepairs:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -7468,17 +7468,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime
@@ -7515,7 +7515,7 @@ spec:
                         type: integer
                       nodeId:
                         description: The node's identity.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       observedAt:
                         description: When that progress was observed.
@@ -7571,7 +7571,7 @@ spec:
                           type: string
                         nodeId:
                           description: The node's identity.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         startedAt:
                           description: When the scrub that counts began.
@@ -7620,7 +7620,7 @@ spec:
                     type: integer
                   nodeId:
                     description: The node that was most recently down or missed data.
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   phase:
                     description: The current phase of catching up.
@@ -7651,7 +7651,7 @@ spec:
                   waitsForNodeIds:
                     description: Nodes that have not yet been observed to complete this phase.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     maxItems: 256
                     type: array
@@ -7767,7 +7767,7 @@ spec:
                   lostNodes:
                     description: The identities in `lost-nodes` whose roles this site is giving to new members.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   noMajorityAt:
@@ -7913,7 +7913,7 @@ spec:
                 format: int64
                 type: integer
               lifecycleStatus:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberHealth:
@@ -7976,13 +7976,13 @@ spec:
                       type: boolean
                     nodeId:
                       description: The node's identity.
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     observed:
                       description: Whether the node responded to the last poll. If not, the other fields keep their previous values.
                       type: boolean
                     scrub:
-                      description: '`memberHealth[].scrub`.'
+                      description: "`memberHealth[].scrub`."
                       enum:
                       - Idle
                       - Running
@@ -8028,7 +8028,7 @@ spec:
                         type: string
                       nodeId:
                         description: Its identity.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       replacesData:
                         description: Whether its data claims are replaced too.
@@ -8042,13 +8042,13 @@ spec:
                   oldDataNodeIds:
                     description: Those of them that also get new data claims.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   oldNodeIds:
                     description: The identities that it replaces.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   progressAt:
@@ -8101,7 +8101,7 @@ spec:
                         type: string
                       nodeId:
                         description: Its identity. Unset if it never recorded one.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       phase:
                         description: The current phase.
@@ -8188,7 +8188,7 @@ spec:
                           type: string
                         nodeId:
                           description: The identity that it had.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         stoppedAt:
                           description: When it was stopped.
@@ -8284,7 +8284,7 @@ spec:
                           type: string
                         nodeId:
                           description: The identity whose database the snapshot contains.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                       required:
                       - completedAt
@@ -8320,7 +8320,7 @@ spec:
                     type: string
                   garageNodeId:
                     description: The member's identity.
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   kubernetesNode:
                     description: The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
@@ -8335,7 +8335,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   operation:
-                    description: 'The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).'
+                    description: "The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`)."
                     enum:
                     - OutOfService
                     - ReplaceIdentity
@@ -8392,11 +8392,11 @@ spec:
                         type: integer
                       newNodeId:
                         description: The new identity.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       oldNodeId:
                         description: The identity that is being replaced.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       skippedAt:
                         description: When the dead identity was skipped.
@@ -8408,7 +8408,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   returnedAs:
                     description: The different identity that the member started with, on a disk that is not its own.
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   returnedAt:
                     description: Since when every node has reported the returned member as up.
@@ -8440,7 +8440,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodes:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -8453,7 +8453,7 @@ spec:
                 description: The open operations, separated by commas. For display only.
                 type: string
               phase:
-                description: '`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.'
+                description: "`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`."
                 type: string
               readyReplicas:
                 description: The number of ready nodes in all tiers.
@@ -8471,7 +8471,7 @@ spec:
                         type: string
                       lastRemoteRepairNodeId:
                         description: The node on which that activity was observed.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       remoteRepairWorkerIds:
                         additionalProperties:
@@ -8506,7 +8506,7 @@ spec:
                               minimum: 0.0
                               type: integer
                             engine:
-                              description: '`lmdb`, `sqlite` or `fjall`.'
+                              description: "`lmdb`, `sqlite` or `fjall`."
                               maxLength: 16
                               type: string
                             process:
@@ -8524,7 +8524,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         nodeId:
                           description: The node's identity.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         suspectedLoss:
                           description: Set while its metadata may be lost.
@@ -8543,7 +8543,7 @@ spec:
                                   minimum: 0.0
                                   type: integer
                                 engine:
-                                  description: '`lmdb`, `sqlite` or `fjall`.'
+                                  description: "`lmdb`, `sqlite` or `fjall`."
                                   maxLength: 16
                                   type: string
                                 process:
@@ -8590,7 +8590,7 @@ spec:
                       properties:
                         nodeId:
                           description: The node's identity.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         reason:
                           description: Why the node is deferred.
@@ -8662,7 +8662,7 @@ spec:
                           type: string
                         nodeId:
                           description: The node's identity.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         observed:
                           description: Whether the node responded to the last poll. If not, its counters keep their previous values.
@@ -8716,7 +8716,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   scope:
-                    description: '`status.redundancy.scope`.'
+                    description: "`status.redundancy.scope`."
                     enum:
                     - Cluster
                     - Local
@@ -8757,14 +8757,14 @@ spec:
                       completedNodeIds:
                         description: Nodes that have completed both the tables repair and the blocks repair.
                         items:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         maxItems: 256
                         type: array
                         x-kubernetes-list-type: set
                       currentNodeId:
                         description: The node that is being repaired.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       evidence:
                         description: The internal state of the running proof. If its format is not recognized, the proof restarts.
@@ -8831,7 +8831,7 @@ spec:
                               Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
                               recheck.
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -8840,10 +8840,10 @@ spec:
                             description: |-
                               A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
                               table sync.
-                            pattern: '^[0-9a-f]{64}$'
+                            pattern: ^[0-9a-f]{64}$
                             type: string
                           nodeStage:
-                            description: '`evidence.nodeStage`.'
+                            description: "`evidence.nodeStage`."
                             enum:
                             - Tables
                             - Blocks
@@ -8882,7 +8882,7 @@ spec:
                           resyncBusyNodeIds:
                             description: Local nodes whose block resync was busy at every poll since the quiet period ended.
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -8891,7 +8891,7 @@ spec:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: '`persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists.'
+                            description: "`persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists."
                             type: object
                           silentSince:
                             description: Since when the current node (or, between repairs, any node) has been up but not responding.
@@ -8905,7 +8905,7 @@ spec:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: '`errors` of the five sync workers before the launch, by worker name.'
+                            description: "`errors` of the five sync workers before the launch, by worker name."
                             type: object
                           syncMetricsUnread:
                             description: Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
@@ -8917,7 +8917,7 @@ spec:
                           tablesDoneNodeIds:
                             description: Nodes whose tables repair completed without errors.
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -8925,7 +8925,7 @@ spec:
                           tablesRecheckNodeIds:
                             description: Nodes whose tables repair must be repeated.
                             items:
-                              pattern: '^[0-9a-f]{64}$'
+                              pattern: ^[0-9a-f]{64}$
                               type: string
                             maxItems: 256
                             type: array
@@ -8978,7 +8978,7 @@ spec:
                         type: string
                       servicedNodeId:
                         description: The member that was last under maintenance or suspected of lost metadata.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       startedAt:
                         description: When the proof started.
@@ -8988,10 +8988,10 @@ spec:
                         description: |-
                           Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
                           parameters.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                       trigger:
-                        description: '`verification.trigger`.'
+                        description: "`verification.trigger`."
                         enum:
                         - Requested
                         - NodeChanged
@@ -9009,7 +9009,7 @@ spec:
                         type: boolean
                       withoutNodeId:
                         description: The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
-                        pattern: '^[0-9a-f]{64}$'
+                        pattern: ^[0-9a-f]{64}$
                         type: string
                     required:
                     - phase
@@ -9085,7 +9085,7 @@ spec:
                 description: The label selector for the scale subresource.
                 type: string
               scrubStatus:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               selector:
@@ -9120,7 +9120,7 @@ spec:
                   replacedIdentities:
                     description: Identities that were replaced. Their disks are outdated, so they do not start, and get no role.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                   rpcSecretChanges:
@@ -9154,37 +9154,37 @@ spec:
                     - type: integer
                     - type: string
                     description: Free bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   totalCapacity:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Total bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   usedCapacity:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Used bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               totalNodes:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: integer
               workerCount:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 format: int32
                 type: integer
               workers:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               workersFailed:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 format: int32
                 type: integer
             type: object
@@ -9196,7 +9196,7 @@ spec:
     storage: true
     subresources:
       scale:
-        labelSelectorPath: '.status.scaleSelector'
-        specReplicasPath: '.spec.storage.replicas'
-        statusReplicasPath: '.status.scaleReplicas'
+        labelSelectorPath: .status.scaleSelector
+        specReplicasPath: .spec.storage.replicas
+        statusReplicasPath: .status.scaleReplicas
       status: {}

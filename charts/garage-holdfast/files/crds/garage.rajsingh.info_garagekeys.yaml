@@ -22,27 +22,27 @@ spec:
     served: false
     storage: false
   - additionalPrinterColumns:
-    - jsonPath: '.spec.clusterRef.name'
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: '.status.accessKeyId'
+    - jsonPath: .status.accessKeyId
       name: AccessKeyID
       type: string
-    - jsonPath: '.status.phase'
+    - jsonPath: .status.phase
       name: Phase
       type: string
-    - jsonPath: '.status.clusterWide'
+    - jsonPath: .status.clusterWide
       name: ClusterWide
       type: boolean
-    - jsonPath: '.status.conditions[?(@.type=="Adopted")].status'
+    - jsonPath: .status.conditions[?(@.type=="Adopted")].status
       name: Adopted
       priority: 1
       type: string
-    - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
       type: string
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
@@ -310,7 +310,7 @@ spec:
                 status: Unknown
                 reason: Pending
                 message: The operator has not reconciled this object yet
-                lastTransitionTime: '1970-01-01T00:00:00Z'
+                lastTransitionTime: "1970-01-01T00:00:00Z"
             description: The observed state of an access key.
             properties:
               accessKeyId:
@@ -366,17 +366,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime
@@ -441,7 +441,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               phase:
-                description: '`Pending`, `Creating`, `Ready`, `Expired`, `Deleting` or `Failed`.'
+                description: "`Pending`, `Creating`, `Ready`, `Expired`, `Deleting` or `Failed`."
                 type: string
               previousKeys:
                 description: The keys that a rotation has replaced and that still work.

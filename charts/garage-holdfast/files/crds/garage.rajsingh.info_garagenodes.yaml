@@ -22,25 +22,25 @@ spec:
     served: false
     storage: false
   - additionalPrinterColumns:
-    - jsonPath: '.spec.clusterRef.name'
+    - jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - jsonPath: '.status.zone'
+    - jsonPath: .status.zone
       name: Zone
       type: string
-    - jsonPath: '.spec.capacity'
+    - jsonPath: .spec.capacity
       name: Capacity
       type: string
-    - jsonPath: '.spec.gateway'
+    - jsonPath: .spec.gateway
       name: Gateway
       type: boolean
-    - jsonPath: '.status.connected'
+    - jsonPath: .status.connected
       name: Connected
       type: boolean
-    - jsonPath: '.status.inLayout'
+    - jsonPath: .status.inLayout
       name: InLayout
       type: boolean
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
@@ -479,7 +479,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               backing:
-                description: '`spec.backing`.'
+                description: "`spec.backing`."
                 enum:
                 - StatefulSet
                 - NodeLocalPool
@@ -489,7 +489,7 @@ spec:
                 - type: integer
                 - type: string
                 description: The capacity of the node's role.
-                pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
               clusterRef:
                 description: The GarageCluster that this node belongs to.
@@ -501,7 +501,7 @@ spec:
                         description: The key in the Secret.
                         type: string
                       name:
-                        default: ''
+                        default: ""
                         description: Name of the Secret.
                         type: string
                       optional:
@@ -779,7 +779,7 @@ spec:
                   description: The name of a Secret in the same namespace.
                   properties:
                     name:
-                      default: ''
+                      default: ""
                       description: The name of the Secret.
                       type: string
                   type: object
@@ -840,7 +840,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               nodeId:
                 description: The node's identity. Never set on a pool member.
-                pattern: '^[0-9a-fA-F]{64}$'
+                pattern: ^[0-9a-fA-F]{64}$
                 type: string
               nodeLocalPoolName:
                 description: The pool of a pool member.
@@ -1011,7 +1011,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: data and dataPaths are mutually exclusive
-                  rule: '!(has(self.data) && has(self.dataPaths))'
+                  rule: "!(has(self.data) && has(self.dataPaths))"
               tags:
                 description: User-defined tags of the node's role.
                 items:
@@ -1111,9 +1111,9 @@ spec:
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
             - message: a node that is neither a gateway nor external needs a capacity
-              rule: '(has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)'
-            - message: 'gateway cannot be changed, because storage nodes and gateways have different disks: create a GarageNode with another name'
-              rule: '(has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)'
+              rule: (has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)
+            - message: "gateway cannot be changed, because storage nodes and gateways have different disks: create a GarageNode with another name"
+              rule: (has(self.gateway) && self.gateway) == (has(oldSelf.gateway) && oldSelf.gateway)
           status:
             default:
               observedGeneration: -1
@@ -1123,7 +1123,7 @@ spec:
                 description: The node's RPC address.
                 type: string
               blockErrors:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 format: int32
                 type: integer
               boundVolumes:
@@ -1131,7 +1131,7 @@ spec:
                   anyOf:
                   - type: integer
                   - type: string
-                  pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                  pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                   x-kubernetes-int-or-string: true
                 description: For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
                 type: object
@@ -1152,17 +1152,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime
@@ -1187,14 +1187,14 @@ spec:
                     - type: integer
                     - type: string
                     description: Free bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   total:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Total bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   usedPercent:
                     description: Percent used.
@@ -1234,7 +1234,7 @@ spec:
                     name:
                       type: string
                     pendingReservationHash:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     uid:
                       type: string
@@ -1257,14 +1257,14 @@ spec:
                     - type: integer
                     - type: string
                     description: Free bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   total:
                     anyOf:
                     - type: integer
                     - type: string
                     description: Total bytes.
-                    pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   usedPercent:
                     description: Percent used.
@@ -1301,7 +1301,7 @@ spec:
                 properties:
                   nodeId:
                     description: The identity that the settings belong to. Garage stores them on its disk.
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   requestMillis:
                     description: The average duration of a client request before the refill, in milliseconds.
@@ -1315,7 +1315,7 @@ spec:
                   speed:
                     description: The current speed. It is lower than requested while clients are slowed down.
                     enum:
-                    - 'Off'
+                    - "Off"
                     - Slow
                     - Fast
                     type: string
@@ -1355,13 +1355,13 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               repairInProgress:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: boolean
               repairProgress:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: string
               repairType:
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 type: string
               snapshots:
                 description: The node's automatic metadata snapshots. Unset until Garage has reported them.
@@ -1376,7 +1376,7 @@ spec:
                     type: string
                   nodeId:
                     description: The identity whose database they contain.
-                    pattern: '^[0-9a-f]{64}$'
+                    pattern: ^[0-9a-f]{64}$
                     type: string
                   state:
                     description: Whether they are taken.
@@ -1397,7 +1397,7 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: 'Deprecated: never populated.'
+                description: "Deprecated: never populated."
                 x-kubernetes-int-or-string: true
               tags:
                 description: The tags of the node's role.

@@ -15,10 +15,10 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: '.status.conditions[?(@.type=="InUse")].status'
+    - jsonPath: .status.conditions[?(@.type=="InUse")].status
       name: InUse
       type: string
-    - jsonPath: '.metadata.creationTimestamp'
+    - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     name: v1beta1
@@ -130,7 +130,7 @@ spec:
                 status: Unknown
                 reason: Pending
                 message: The operator has not reconciled this object yet
-                lastTransitionTime: '1970-01-01T00:00:00Z'
+                lastTransitionTime: "1970-01-01T00:00:00Z"
             description: The observed state of a grant.
             properties:
               conditions:
@@ -150,17 +150,17 @@ spec:
                     reason:
                       maxLength: 1024
                       minLength: 1
-                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
                       enum:
-                      - 'True'
-                      - 'False'
+                      - "True"
+                      - "False"
                       - Unknown
                       type: string
                     type:
                       maxLength: 316
-                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       type: string
                   required:
                   - lastTransitionTime

@@ -1,5 +1,8 @@
 //! Why an object was not converted. The text names the object, and the annotation or version at fault.
 
+use serde::Deserialize;
+
+use super::tree::Json;
 use super::{GATEWAY_ANNOTATION, MAX_OBJECT, POOLS_ANNOTATION};
 use crate::ids::Quoted;
 use crate::names::meant_kind;
@@ -31,8 +34,6 @@ pub enum Problem {
     PoolsWithoutStorage,
     /// The gateway carrier on an object that has no tier.
     GatewayWithoutTier,
-    /// Nested deeper than the API server itself accepts.
-    TooDeep(usize),
     /// Longer than [`MAX_OBJECT`]; its bytes.
     TooLarge(usize),
 }
@@ -69,7 +70,6 @@ impl std::fmt::Display for Problem {
                 f,
                 "annotation {GATEWAY_ANNOTATION} holds a gateway tier, but the object has neither a storage nor a gateway tier; restore the tier or remove the gateway through v1beta2"
             ),
-            Self::TooDeep(limit) => write!(f, "nested deeper than {limit} levels"),
             Self::TooLarge(bytes) => write!(
                 f,
                 "it has {bytes} bytes, but the limit for conversion is {MAX_OBJECT}, which is already more than the API \
@@ -79,23 +79,42 @@ impl std::fmt::Display for Problem {
     }
 }
 
+impl From<serde_json::Error> for Problem {
+    fn from(error: serde_json::Error) -> Self {
+        Self::NotJson(error.to_string())
+    }
+}
+
 impl ConvertError {
     pub(super) fn new(object: impl Into<String>, problem: Problem) -> Self {
         Self { object: object.into(), problem }
     }
 
-    pub(super) fn not_json(error: &serde_json::Error) -> Self {
-        Self::new("the object", Problem::NotJson(error.to_string()))
-    }
-}
-
-/// How messages name an object. Values come from the object and are cut, so that a message stays short.
-pub(super) fn object_name(kind: &str, namespace: Option<&str>, name: Option<&str>) -> String {
-    let cut = |s: &str| s.chars().take(253).collect::<String>();
-    let kind = if kind.is_empty() { "object" } else { kind };
-    match (namespace, name) {
-        (Some(ns), Some(name)) => format!("{} {}/{}", cut(kind), cut(ns), cut(name)),
-        (None, Some(name)) => format!("{} {}", cut(kind), cut(name)),
-        _ => format!("{} without a name", cut(kind)),
+    /// An error that names the object. Its values are cut, so that the message stays short.
+    pub(super) fn about(object: &Json<'_>, problem: Problem) -> Self {
+        /// The fields that name an object, at its top level and in its `metadata`.
+        #[derive(Default, Deserialize)]
+        #[serde(bound(deserialize = "'de: 'a"))]
+        struct Names<'a> {
+            kind: Option<Json<'a>>,
+            metadata: Option<Json<'a>>,
+            namespace: Option<Json<'a>>,
+            name: Option<Json<'a>>,
+        }
+        fn names<'a>(object: &Json<'a>) -> Option<Names<'a>> {
+            serde_json::from_str(object.raw().filter(|_| object.is_object())?).ok()
+        }
+        let cut = |value: Option<Json<'_>>| Some(value?.string()?.chars().take(253).collect::<String>());
+        let Some(Names { kind, metadata, .. }) = names(object) else {
+            return Self::new("the object", problem);
+        };
+        let kind = cut(kind).filter(|kind| !kind.is_empty()).unwrap_or_else(|| "object".to_owned());
+        let Names { namespace, name, .. } = metadata.as_ref().and_then(names).unwrap_or_default();
+        let object = match (cut(namespace), cut(name)) {
+            (Some(namespace), Some(name)) => format!("{kind} {namespace}/{name}"),
+            (None, Some(name)) => format!("{kind} {name}"),
+            (_, None) => format!("{kind} without a name"),
+        };
+        Self { object, problem }
     }
 }

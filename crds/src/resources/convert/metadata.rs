@@ -1,178 +1,103 @@
-//! Tracks changes to `metadata.annotations` over the indexed text, and rewrites them only if they changed.
+//! The `metadata` of an object, as far as conversion reads and changes its annotations.
 
-use std::borrow::Cow;
-
-use super::fields::{Pointer, Shape};
-use super::index::{Field, Index};
-use super::raw::{Carried, Members};
-
-/// The value of `metadata.annotations`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Place<'a> {
-    Absent,
-    /// Something else than an object.
-    Other(Cow<'a, [u8]>),
-    Object,
-}
+use super::carried::{Carried, Pointer};
+use super::tree::{Fields, Json, fields_at};
+use super::{CARRIED_ANNOTATION, Problem};
+use crate::text::json::Text;
 
 /// The metadata of the object being written. It always has some: the API server refuses an object without `metadata` also
 /// where it sent one (kubernetes issue 117357).
 pub(super) struct Metadata<'a> {
-    index: &'a Index,
-    text: &'a [u8],
     /// The value of `metadata` if it is not an object.
-    other: Option<Cow<'a, [u8]>>,
-    annotations: Place<'a>,
-    /// Our annotations of the source that are not taken over.
-    removed: u64,
-    /// The conversion annotations to write, with their values as JSON.
-    set: Vec<(&'static str, Field, Vec<u8>)>,
-    changed: bool,
-}
-
-/// The index's name of one of our annotations.
-fn name_of(key: &str) -> Field {
-    match key {
-        super::GATEWAY_ANNOTATION => Field::GatewayCarrier,
-        super::POOLS_ANNOTATION => Field::PoolsCarrier,
-        super::MARKER_ANNOTATION => Field::Marker,
-        _ => Field::Carried,
-    }
+    other: Option<Json<'a>>,
+    fields: Fields<'a>,
+    /// If there are any, they replace `annotations` in `fields`.
+    annotations: Fields<'a>,
 }
 
 impl<'a> Metadata<'a> {
-    pub(super) fn new(index: &'a Index, text: &'a [u8]) -> Self {
-        let metadata = index.top.get(Field::Metadata).filter(|_| !index.metadata.present);
-        let annotations = match index.metadata.get(Field::Annotations) {
-            None => Place::Absent,
-            Some(_) if index.annotations.present => Place::Object,
-            Some(other) => Place::Other(Cow::Borrowed(other.value(text))),
-        };
-        Self {
-            index,
-            text,
-            other: metadata.map(|e| Cow::Borrowed(e.value(text))),
-            annotations,
-            removed: 0,
-            set: Vec::new(),
-            changed: false,
-        }
+    pub(super) fn of(object: &Fields<'a>) -> serde_json::Result<Self> {
+        let fields = fields_at(object, "metadata")?.unwrap_or_default();
+        Ok(Self {
+            other: object.get("metadata").filter(|metadata| !metadata.is_object()).cloned(),
+            annotations: fields_at(&fields, "annotations")?.unwrap_or_default(),
+            fields,
+        })
     }
 
-    /// The JSON text of one of our annotations.
-    pub(super) fn get(&self, key: &'static str) -> Option<&[u8]> {
-        let name = name_of(key);
-        if let Some((_, _, value)) = self.set.iter().find(|(_, n, _)| *n == name) {
-            return Some(value);
-        }
-        if self.removed & name.bit() != 0 {
-            return None;
-        }
-        self.index.annotations.get(name).map(|e| e.value(self.text))
+    pub(super) fn annotation(&self, key: &str) -> Option<&Json<'a>> {
+        self.annotations.get(key)
     }
 
-    /// Removes one of our annotations; an `annotations` that becomes empty by it goes too.
-    pub(super) fn remove(&mut self, key: &'static str) {
-        if self.get(key).is_none() {
-            return;
-        }
-        let name = name_of(key);
-        self.changed = true;
-        self.removed |= name.bit();
-        self.set.retain(|(_, n, _)| *n != name);
-        if self.has_no_annotations() {
-            self.annotations = Place::Absent;
-        }
+    /// The text of a carrier annotation. One that is null or empty counts as absent.
+    pub(super) fn carrier(&self, key: &'static str) -> Result<Option<String>, Problem> {
+        let Some(value) = self.annotation(key).filter(|value| !is_blank(value)) else { return Ok(None) };
+        let damaged = || Problem::DamagedAnnotation(key, "its value is not a string".to_owned());
+        value.string().map(|text| Some(text.0.into_owned())).ok_or_else(damaged)
     }
 
-    /// Sets one of our annotations to a JSON text.
-    pub(super) fn set(&mut self, key: &'static str, value: Vec<u8>) {
-        let name = name_of(key);
-        self.changed = true;
+    /// Removes an annotation, and `annotations` with the last one.
+    pub(super) fn remove(&mut self, key: &str) -> Option<Json<'a>> {
+        let removed = self.annotations.shift_remove(key)?;
+        if self.annotations.is_empty() {
+            self.fields.shift_remove("annotations");
+        }
+        Some(removed)
+    }
+
+    /// Sets an annotation, behind all others.
+    pub(super) fn set(&mut self, key: &'static str, value: Json<'a>) {
         self.other = None;
-        self.annotations = Place::Object;
-        self.removed |= name.bit();
-        self.set.retain(|(_, n, _)| *n != name);
-        self.set.push((key, name, value));
+        self.annotations.shift_remove(key);
+        self.annotations.insert(Text::from(key), value);
     }
 
-    fn has_no_annotations(&self) -> bool {
-        let annotations = &self.index.annotations;
-        let gone = (self.removed & annotations.seen).count_ones() as usize;
-        self.set.is_empty() && annotations.entries.len() == gone
-    }
-
-    fn has_other_members(&self) -> bool {
-        let metadata = &self.index.metadata;
-        metadata.entries.len() > usize::from(metadata.has(Field::Annotations.bit()))
-    }
-
-    /// Remembers a place that writing annotations is about to hide.
-    pub(super) fn carry_place(&self, carried: &mut Carried) {
-        match (&self.other, &self.annotations) {
-            (Some(value), _) => carried.push("/metadata", value),
-            (None, Place::Other(value)) => carried.push("/metadata/annotations", value),
-            (None, Place::Absent | Place::Object) => {}
-        }
-    }
-
-    /// Restores a carried value. Returns `false` if the pointer is not handled here or the value is invalid there.
-    pub(super) fn put_back(&mut self, pointer: &Pointer, value: &[u8]) -> bool {
+    /// Restores a carried value, unless the object has one of its own there. It ignores pointers into `spec`.
+    pub(super) fn put_back(&mut self, pointer: &Pointer, value: &Json<'a>) {
+        let is_vacant =
+            self.other.is_none() && self.annotations.is_empty() && !self.fields.contains_key("annotations");
         match pointer {
-            Pointer::Annotation(key) => self.set(key, value.to_vec()),
-            Pointer::Spec(_) | Pointer::Storage(_) => return false,
-            // An object there hides nothing, so none is carried.
-            Pointer::Metadata | Pointer::Annotations if Shape::of(value).is_object() => return false,
-            // The live object wins where it says something.
-            _ if self.other.is_some() || self.annotations != Place::Absent => {}
-            Pointer::Annotations => self.annotations = Place::Other(Cow::Owned(value.to_vec())),
-            Pointer::Metadata if self.has_other_members() => {}
-            Pointer::Metadata => self.other = Some(Cow::Owned(value.to_vec())),
-        }
-        self.changed = true;
-        true
-    }
-
-    /// Writes `metadata` as a member: at its place in the source, or at the end if the source had none.
-    pub(super) fn write(&self, members: &mut Members<'_>) {
-        match (self.index.top.get(Field::Metadata), &self.other) {
-            (Some(entry), _) if !self.changed => members.member(entry.member(self.text)),
-            (_, Some(value)) => members.pair("metadata", value),
-            (_, None) => {
-                let mut inner = members.open("metadata");
-                let mut written = false;
-                for entry in &self.index.metadata.entries {
-                    if entry.name == Field::Annotations {
-                        self.write_annotations(&mut inner);
-                        written = true;
-                    } else {
-                        inner.member(entry.member(self.text));
-                    }
-                }
-                if !written {
-                    self.write_annotations(&mut inner);
-                }
-                inner.close();
+            Pointer::Annotation(key) => self.set(key, value.clone()),
+            Pointer::Annotations if is_vacant => {
+                self.fields.insert("annotations".into(), value.clone());
             }
+            Pointer::Metadata if is_vacant && self.fields.is_empty() => self.other = Some(value.clone()),
+            _ => {}
         }
     }
 
-    fn write_annotations(&self, members: &mut Members<'_>) {
-        match &self.annotations {
-            Place::Absent => {}
-            Place::Other(value) => members.pair("annotations", value),
-            Place::Object => {
-                let mut inner = members.open("annotations");
-                for entry in &self.index.annotations.entries {
-                    if self.removed & entry.name.bit() == 0 || entry.name == Field::Other {
-                        inner.member(entry.member(self.text));
-                    }
-                }
-                for (key, _, value) in &self.set {
-                    inner.pair(key, value);
-                }
-                inner.close();
-            }
+    /// Writes the carriers and the carried values. A value that is in the way of the annotations is carried too.
+    pub(super) fn annotate(
+        &mut self,
+        carriers: Vec<(&'static str, String)>,
+        mut carried: Carried<'a>,
+    ) -> serde_json::Result<()> {
+        if carriers.is_empty() && carried.is_empty() {
+            return Ok(());
         }
+        let annotations =
+            self.fields.get("annotations").filter(|it| !it.is_object() && self.annotations.is_empty());
+        carried.add("", "metadata", self.other.clone());
+        carried.add("/metadata", "annotations", annotations.cloned());
+        for (key, text) in carriers {
+            self.set(key, Json::String(text.into()));
+        }
+        if !carried.is_empty() {
+            self.set(CARRIED_ANNOTATION, Json::String(serde_json::to_string(&carried)?.into()));
+        }
+        Ok(())
     }
+
+    /// Makes this the metadata of `object`.
+    pub(super) fn write_to(mut self, object: &mut Fields<'a>) {
+        if !self.annotations.is_empty() {
+            self.fields.insert("annotations".into(), self.annotations.into());
+        }
+        object.insert("metadata".into(), self.other.unwrap_or_else(|| self.fields.into()));
+    }
+}
+
+/// Whether an annotation is null or empty.
+pub(super) fn is_blank(value: &Json<'_>) -> bool {
+    matches!(value.raw(), Some("null" | "\"\""))
 }

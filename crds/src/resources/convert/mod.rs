@@ -18,27 +18,23 @@ use std::fmt;
 pub use crate::names::GROUP;
 use crate::names::annotation::cluster as key;
 
-mod alias;
+mod carried;
+mod down;
 mod error;
 pub(crate) mod fields;
-mod index;
 mod metadata;
 #[cfg(test)]
 mod property_tests;
-mod raw;
-#[cfg(test)]
-mod reference;
 pub mod review;
 mod rewrite;
-pub mod scan;
 pub mod stream;
 #[cfg(test)]
 mod table_tests;
+mod tree;
+mod up;
 
 pub use error::{ConvertError, Problem};
-pub(crate) use index::unescape;
-pub use raw::Converter;
-pub(crate) use raw::write_string;
+use tree::{Fields, Json, fields_at};
 
 /// Carrier: JSON of `spec.gateway` of a v1beta2 object.
 pub const GATEWAY_ANNOTATION: &str = key::V1BETA2_GATEWAY_TIER;
@@ -104,11 +100,50 @@ impl fmt::Display for Version {
 pub fn convert_value(object: &serde_json::Value, to: Version) -> Result<serde_json::Value, ConvertError> {
     let mut out = Vec::new();
     convert_raw(object.to_string().as_bytes(), to, &mut out)?;
-    serde_json::from_slice(&out).map_err(|e| ConvertError::not_json(&e))
+    serde_json::from_slice(&out).map_err(|error| ConvertError::new("the object", error.into()))
 }
 
 /// Converts the JSON text of one object and appends the result to `out`; on an error `out` is as it was.
-/// `object` is one complete JSON value in UTF-8.
 pub fn convert_raw(object: &[u8], to: Version, out: &mut Vec<u8>) -> Result<(), ConvertError> {
-    Converter::default().convert(object, to, out)
+    let object: Json<'_> =
+        serde_json::from_slice(object).map_err(|error| ConvertError::new("the object", error.into()))?;
+    convert(&object, to, out).map_err(|problem| ConvertError::about(&object, problem))
+}
+
+fn convert(source: &Json<'_>, to: Version, out: &mut Vec<u8>) -> Result<(), Problem> {
+    let mut object = open(source)?;
+    let text = |key: &str| object.get(key).and_then(Json::string).unwrap_or_default();
+    let (kind, api_version) = (text("kind"), text("apiVersion"));
+    if &*kind != "GarageCluster" {
+        return Err(Problem::UnknownKind(kind.to_string()));
+    }
+    let from = Version::from_api_version(&api_version)
+        .ok_or_else(|| Problem::UnknownVersion(api_version.to_string()))?;
+    if from == to {
+        return Ok(serde_json::to_writer(out, source)?);
+    }
+    let Some(spec) = fields_at(&object, "spec")? else {
+        // Nothing moves, and what our annotations hold has no place: they stay as they are. While it applies an object, the
+        // API server sends what is left without the fields of one manager.
+        object.entry("metadata".into()).or_insert_with(Json::empty_object);
+        return write(object, to.api_version(), out);
+    };
+    match to {
+        Version::V1beta2 => up::up(object, spec, out),
+        Version::V1beta1 => down::down(source, object, spec, out),
+    }
+}
+
+/// The top-level fields of an object that is not too large to convert.
+fn open<'a>(source: &Json<'a>) -> Result<Fields<'a>, Problem> {
+    match source.raw().map_or(0, str::len) {
+        length if length > MAX_OBJECT => Err(Problem::TooLarge(length)),
+        _ => source.fields()?.ok_or_else(|| Problem::NotAnObject(source.type_name())),
+    }
+}
+
+/// Appends an object with this `apiVersion`.
+fn write(mut object: Fields<'_>, api_version: &str, out: &mut Vec<u8>) -> Result<(), Problem> {
+    object.insert("apiVersion".into(), Json::String(api_version.into()));
+    Ok(serde_json::to_writer(out, &object)?)
 }

@@ -1,18 +1,45 @@
-//! The ConversionReview envelope (`apiextensions.k8s.io/v1`), read and answered on bytes.
+//! The ConversionReview envelope (`apiextensions.k8s.io/v1`).
 //!
 //! [`answer`] turns one request body into one response body, and keeps the order and number of the objects. If an object
-//! cannot be converted, the response is `Failed` with that object's message. The body is read once.
+//! cannot be converted, the response is `Failed` with that object's message.
+//!
+//! kube's `ConversionReview` holds every object as a `serde_json::Value`, which takes many times the memory of its text. Here
+//! the objects stay text, and are converted into the response one by one.
 
-use super::alias::{self, Desired};
-use super::raw::{Converter, Failed, check_text, string, write_string};
-use super::scan::{ScanError, Scanner};
-use super::{ConvertError, Problem};
+use std::fmt;
+
+use serde::de::{Error as _, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value, json};
+
+use super::tree::Json;
+use super::{ConvertError, Problem, Version, convert, open, write};
 use crate::ids::Quoted;
+use crate::text::json::Compound;
 
-/// A body that cannot be answered with a ConversionReview: it is not JSON, or there is no `uid` to answer to.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a ConversionReview request: {0}")]
-pub struct ReviewError(String);
+const KIND: &str = "ConversionReview";
+const API_VERSION: &str = "apiextensions.k8s.io/v1";
+
+/// C11. No client can use this version, but the API server still asks for it: for its watch cache, for objects that were stored
+/// in it, and for field managers that last wrote in it. Its fields are those of v1beta1.
+const V1ALPHA1: &str = "garage.rajsingh.info/v1alpha1";
+
+/// More GarageClusters than fit into the largest review. The limit bounds the memory for a list of shorter values.
+const MAX_OBJECTS: usize = 1_000_000;
+
+/// Why a body cannot be answered with a ConversionReview.
+#[derive(Debug, thiserror::Error)]
+pub enum ReviewError {
+    /// It is not JSON, or JSON of another shape. The message may quote the body.
+    #[error("not a ConversionReview request: {0}")]
+    Unreadable(#[from] serde_json::Error),
+    /// There is no `uid` to answer to.
+    #[error("not a ConversionReview request: it has no request.uid")]
+    NoUid,
+    /// The caller has no more memory for the response.
+    #[error("the response exceeds the memory budget")]
+    OverBudget,
+}
 
 /// What [`answer`] did, for metrics and logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,10 +65,55 @@ pub enum Failure {
     Object(#[from] ConvertError),
 }
 
-impl From<ScanError> for ReviewError {
-    fn from(error: ScanError) -> Self {
-        Self(Problem::from(error).to_string())
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Review<'a> {
+    kind: Option<String>,
+    api_version: Option<String>,
+    #[serde(borrow)]
+    request: Option<Compound<Request<'a>>>,
+}
+
+#[derive(Deserialize)]
+struct Request<'a> {
+    uid: Option<String>,
+    #[serde(rename = "desiredAPIVersion")]
+    desired: Option<String>,
+    #[serde(borrow)]
+    objects: Option<Compound<Objects<'a>>>,
+}
+
+/// At most [`MAX_OBJECTS`] values.
+#[derive(Default)]
+struct Objects<'a>(Vec<Json<'a>>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Objects<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self::default())
     }
+}
+
+impl<'de: 'a, 'a> Visitor<'de> for Objects<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a list of at most {MAX_OBJECTS} objects")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Self, A::Error> {
+        while let Some(object) = list.next_element()? {
+            if self.0.len() == MAX_OBJECTS {
+                return Err(A::Error::invalid_length(MAX_OBJECTS + 1, &self));
+            }
+            self.0.push(object);
+        }
+        Ok(self)
+    }
+}
+
+/// Whether a response can repeat this `request.uid`. Those of Kubernetes have 36 characters.
+pub fn is_uid(uid: &str) -> bool {
+    (1..=128).contains(&uid.len())
 }
 
 /// Answers the review in `body`: appends the response's JSON to `out`. An error means that no response can be
@@ -56,204 +128,85 @@ pub fn answer_within(
     out: &mut Vec<u8>,
     reserve_bytes: &mut dyn FnMut(usize) -> bool,
 ) -> Result<Answered, ReviewError> {
+    let Compound::<Review<'_>>(review) = serde_json::from_slice(body)?;
+    let Compound(request) = review.request.ok_or(ReviewError::NoUid)?;
+    let uid = request.uid.filter(|uid| is_uid(uid)).ok_or(ReviewError::NoUid)?;
+    let (desired, Compound(Objects(objects))) =
+        (request.desired.unwrap_or_default(), request.objects.unwrap_or_default());
     let start = out.len();
-    let result = check_text(body).map_err(|p| ReviewError(p.to_string())).and_then(|()| {
-        let mut review = Review { reserve_bytes: Some(reserve_bytes), ..Review::default() };
-        let mut scanner = Scanner::new(body);
-        scanner.space();
-        review.read(&mut scanner, out)?;
-        if !scanner.at_end() {
-            return Err(ScanError { at: scanner.pos, what: "text after the review" }.into());
+    let failure = 'converting: {
+        let (kind, api_version) = (review.kind.unwrap_or_default(), review.api_version.unwrap_or_default());
+        if kind != KIND || api_version != API_VERSION {
+            let found = format!("{} of {}", Quoted(&kind), Quoted(&api_version));
+            break 'converting Failure::Envelope(format!(
+                "expected a {KIND} of {API_VERSION}, found {found}"
+            ));
         }
-        review.finish(body, start, out)
-    });
-    if result.is_err() {
-        out.truncate(start);
+        let Some(to) =
+            Version::from_api_version(&desired).or((desired == V1ALPHA1).then_some(Version::V1beta1))
+        else {
+            let problem = Problem::UnknownVersion(desired.clone());
+            break 'converting Failure::Envelope(format!("request.desiredAPIVersion: {problem}"));
+        };
+        begin(&uid, out);
+        for (index, object) in objects.iter().enumerate() {
+            if index > 0 {
+                out.push(b',');
+            }
+            let converted =
+                if desired == V1ALPHA1 { to_v1alpha1(object, out) } else { to_served(object, to, out) };
+            if let Err(problem) = converted {
+                break 'converting Failure::Object(ConvertError::about(object, problem));
+            }
+            if !reserve_bytes(out.len()) {
+                out.truncate(start);
+                return Err(ReviewError::OverBudget);
+            }
+        }
+        end(&json!({"status": "Success"}), out);
+        return Ok(Answered { uid, desired, objects: objects.len(), failure: None });
+    };
+    out.truncate(start);
+    write_failed(&uid, &failure.to_string(), out);
+    Ok(Answered { uid, desired, objects: objects.len(), failure: Some(failure) })
+}
+
+/// Converts an object of any version, v1alpha1 included.
+fn to_served(object: &Json<'_>, to: Version, out: &mut Vec<u8>) -> Result<(), Problem> {
+    match convert(object, to, out) {
+        Err(Problem::UnknownVersion(from)) if from == V1ALPHA1 => {
+            let mut renamed = Vec::new();
+            write(open(object)?, Version::V1beta1.api_version(), &mut renamed)?;
+            convert(&serde_json::from_slice(&renamed)?, to, out)
+        }
+        result => result,
     }
-    result
+}
+
+fn to_v1alpha1(object: &Json<'_>, out: &mut Vec<u8>) -> Result<(), Problem> {
+    let mut flat = Vec::new();
+    to_served(object, Version::V1beta1, &mut flat)?;
+    write(serde_json::from_slice(&flat)?, V1ALPHA1, out)
 }
 
 /// Appends a `Failed` response for `uid`.
 pub fn write_failed(uid: &str, message: &str, out: &mut Vec<u8>) {
     begin(uid, out);
-    out.extend_from_slice(br#"],"result":{"status":"Failed","message":"#);
-    write_string(out, message.as_bytes());
-    out.extend_from_slice(b"}}}");
+    end(&json!({"status": "Failed", "message": message}), out);
 }
 
+/// Appends the part of a response before its objects.
 fn begin(uid: &str, out: &mut Vec<u8>) {
-    out.extend_from_slice(
-        br#"{"kind":"ConversionReview","apiVersion":"apiextensions.k8s.io/v1","response":{"uid":"#,
+    let uid = Value::from(uid);
+    let head = format!(
+        r#"{{"kind":"{KIND}","apiVersion":"{API_VERSION}","response":{{"uid":{uid},"convertedObjects":["#
     );
-    write_string(out, uid.as_bytes());
-    out.extend_from_slice(br#","convertedObjects":["#);
+    out.extend_from_slice(head.as_bytes());
 }
 
-/// What was read so far.
-#[derive(Default)]
-struct Review<'r> {
-    /// Returns whether a response of this length fits the memory budget.
-    reserve_bytes: Option<&'r mut dyn FnMut(usize) -> bool>,
-    kind: String,
-    api_version: String,
-    uid: String,
-    desired: String,
-    /// Where `objects` begins; converted as soon as `uid` and the version are known.
-    objects_at: Option<usize>,
-    converted: bool,
-    objects: usize,
-    failure: Option<ConvertError>,
-    has_request: bool,
-}
-
-impl Review<'_> {
-    fn read(&mut self, scanner: &mut Scanner<'_>, out: &mut Vec<u8>) -> Result<(), ReviewError> {
-        let mut has_response = false;
-        scanner.object(|s, key| {
-            match key.raw {
-                b"kind" => self.kind = text(s, "kind")?,
-                b"apiVersion" => self.api_version = text(s, "apiVersion")?,
-                b"request" if self.has_request => return Err(ReviewError("request is given twice".into())),
-                b"request" if s.peek() == b'{' => {
-                    self.has_request = true;
-                    self.read_request(s, out)?;
-                }
-                b"response" => {
-                    has_response = true;
-                    s.value()?;
-                }
-                _ => s.value()?,
-            }
-            Ok::<(), ReviewError>(())
-        })?;
-        if !self.has_request {
-            let response = if has_response { ", only a response" } else { "" };
-            return Err(ReviewError(format!("it has no request{response}")));
-        }
-        Ok(())
-    }
-
-    fn read_request(&mut self, scanner: &mut Scanner<'_>, out: &mut Vec<u8>) -> Result<(), ReviewError> {
-        scanner.object(|s, key| {
-            match key.raw {
-                b"uid" | b"desiredAPIVersion" => {
-                    let uid = key.raw == b"uid";
-                    let value = text(s, if uid { "request.uid" } else { "request.desiredAPIVersion" })?;
-                    let field = if uid { &mut self.uid } else { &mut self.desired };
-                    if !field.is_empty() && *field != value {
-                        return Err(ReviewError(
-                            "request.uid or request.desiredAPIVersion is given twice".into(),
-                        ));
-                    }
-                    *field = value;
-                }
-                b"objects" if self.objects_at.is_some() => {
-                    return Err(ReviewError("request.objects is given twice".into()));
-                }
-                b"objects" => {
-                    self.objects_at = Some(s.pos);
-                    match Desired::from_api_version(&self.desired) {
-                        Some(to) if !self.uid.is_empty() => self.convert(s, to, out)?,
-                        _ => s.value()?,
-                    }
-                }
-                _ => s.value()?,
-            }
-            Ok(())
-        })
-    }
-
-    /// Converts the objects at the scanner's position, behind the head of the response.
-    fn convert(
-        &mut self,
-        scanner: &mut Scanner<'_>,
-        to: Desired,
-        out: &mut Vec<u8>,
-    ) -> Result<(), ReviewError> {
-        self.converted = true;
-        out.reserve(scanner.text().len() + scanner.text().len() / 16);
-        begin(&self.uid, out);
-        if scanner.peek() == b'n' {
-            return Ok(scanner.value()?);
-        }
-        let mut converter = Converter::default();
-        scanner.array(|s| {
-            self.objects += 1;
-            if self.failure.is_some() {
-                return Ok(s.value()?);
-            }
-            if self.objects > 1 {
-                out.push(b',');
-            }
-            match alias::convert_next(&mut converter, s, to, out) {
-                Ok(())
-                    if self.reserve_bytes.as_mut().is_some_and(|reserve_bytes| !reserve_bytes(out.len())) =>
-                {
-                    Err(ReviewError("its response exceeds the memory budget".to_owned()))
-                }
-                Ok(()) => Ok(()),
-                Err(Failed::Object(error)) => {
-                    self.failure = Some(error);
-                    Ok(())
-                }
-                Err(Failed::Text(error)) => Err(error.into()),
-            }
-        })
-    }
-
-    fn finish(mut self, body: &[u8], start: usize, out: &mut Vec<u8>) -> Result<Answered, ReviewError> {
-        if self.uid.is_empty() {
-            return Err(ReviewError("it has no request.uid".into()));
-        }
-        let mut failure = self.envelope_problem().map(Failure::Envelope);
-        if failure.is_none() && !self.converted {
-            match (Desired::from_api_version(&self.desired), self.objects_at) {
-                (None, _) => {
-                    let problem = Problem::UnknownVersion(self.desired.clone());
-                    failure = Some(Failure::Envelope(format!("request.desiredAPIVersion: {problem}")));
-                }
-                // The objects preceded the version, which is rare and needs a second scan.
-                (Some(to), Some(at)) => {
-                    let mut scanner = Scanner::new(body);
-                    scanner.pos = at;
-                    self.convert(&mut scanner, to, out)?;
-                }
-                (Some(_), None) => begin(&self.uid, out),
-            }
-        }
-        let failure = failure.or(self.failure.take().map(Failure::Object));
-        match &failure {
-            None => out.extend_from_slice(br#"],"result":{"status":"Success"}}}"#),
-            Some(failure) => {
-                out.truncate(start);
-                write_failed(&self.uid, &failure.to_string(), out);
-            }
-        }
-        Ok(Answered { uid: self.uid, desired: self.desired, objects: self.objects, failure })
-    }
-
-    fn envelope_problem(&self) -> Option<String> {
-        if self.kind == "ConversionReview" && self.api_version == "apiextensions.k8s.io/v1" {
-            return None;
-        }
-        Some(format!(
-            "expected a ConversionReview of apiextensions.k8s.io/v1, found {} of {}",
-            Quoted(&self.kind),
-            Quoted(&self.api_version)
-        ))
-    }
-}
-
-/// A string or null of the envelope.
-fn text(scanner: &mut Scanner<'_>, what: &str) -> Result<String, ReviewError> {
-    let start = scanner.pos;
-    scanner.value()?;
-    let value = scanner.slice(start, scanner.pos);
-    match string(value) {
-        Some(text) => Ok(text.into_owned()),
-        None if value == b"null" => Ok(String::new()),
-        None => Err(ReviewError(format!("{what} is not a string"))),
-    }
+/// Appends the part of a response after its objects.
+fn end(result: &Value, out: &mut Vec<u8>) {
+    out.extend_from_slice(format!(r#"],"result":{result}}}}}"#).as_bytes());
 }
 
 #[cfg(test)]
@@ -424,20 +377,26 @@ mod tests {
 
     #[test]
     fn a_body_without_an_answerable_uid_is_an_error() {
-        refused(b"", "not JSON");
-        refused(b"no", "not JSON");
-        refused(b"[]", "expected an object");
-        refused(b"{}", "no request");
-        refused(br#"{"request":null}"#, "no request");
-        refused(br#"{"response":{}}"#, "only a response");
-        refused(br#"{"request":{}}"#, "no request.uid");
-        refused(br#"{"request":{"uid":5}}"#, "request.uid is not a string");
-        refused(br#"{"request":{"uid":"a","uid":"b"}}"#, "given twice");
-        refused(br#"{"request":{"uid":"a","objects":[],"objects":[]}}"#, "given twice");
-        refused(br#"{"request":{"uid":"a"},"request":{"uid":"a"}}"#, "given twice");
-        refused(br#"{"request":{"uid":"a"}} x"#, "text after");
-        refused(b"{\"request\":{\"uid\":\"\xff\"}}", "not UTF-8");
-        refused(format!(r#"{{"a":{}"#, "[".repeat(200_000)).as_bytes(), "nested deeper");
+        for body in ["{}", r#"{"request":null}"#, r#"{"response":{}}"#, r#"{"request":{}}"#] {
+            refused(body.as_bytes(), "no request.uid");
+        }
+        let deep = format!(r#"{{"a":{}"#, "[".repeat(200_000));
+        let endless = format!(r#"{{"request":{{"uid":"a","objects":[{}0]}}}}"#, "0,".repeat(MAX_OBJECTS));
+        for body in [
+            b"",
+            &b"no"[..],
+            b"[]",
+            br#"{"request":{"uid":5}}"#,
+            br#"{"request":{"uid":"a","uid":"b"}}"#,
+            br#"{"request":{"uid":"a","objects":[],"objects":[]}}"#,
+            br#"{"request":{"uid":"a"},"request":{"uid":"a"}}"#,
+            br#"{"request":{"uid":"a"}} x"#,
+            b"{\"request\":{\"uid\":\"\xff\"}}",
+            deep.as_bytes(),
+            endless.as_bytes(),
+        ] {
+            refused(body, "not a ConversionReview request");
+        }
         let cut = review(V1, &[object(1)]).to_string();
         for end in 0..cut.len() {
             refused(&cut.as_bytes()[..end], "not a ConversionReview request");

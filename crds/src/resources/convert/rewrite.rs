@@ -196,9 +196,9 @@ impl<'s> Source<'s> {
 
     /// Unquotes the placeholders that were unquoted in the input.
     fn with_placeholders(&self, text: &str) -> String {
-        self.bare
-            .iter()
-            .fold(text.to_owned(), |text, bare| text.replace(&format!("'{bare}'\n"), &format!("{bare}\n")))
+        self.bare.iter().fold(text.to_owned(), |text, bare| {
+            text.replace(&format!("{}\n", json!(bare)), &format!("{bare}\n"))
+        })
     }
 
     /// Copies lines from one depth to another. An empty line is nothing to begin with.
@@ -299,6 +299,13 @@ spec:
             ["1:1: 3 comments left out: v1beta1 expresses the commented fields differently"]
         );
         assert!(down.text.contains("replicas: 0 # none"), "{}", down.text);
+    }
+
+    #[test]
+    fn placeholders_keep_their_quoting_in_a_document_that_is_written_anew() {
+        let text = "apiVersion: garage.rajsingh.info/v1beta1\nkind: GarageCluster\nmetadata: {}\nspec: {replicas: $COUNT, zone: '${ZONE}'}\n";
+        let up = convert_stream(text, Version::V1beta2).unwrap().text;
+        assert!(up.contains("replicas: $COUNT\n") && up.contains("zone: \"${ZONE}\"\n"), "{up}");
     }
 
     /// Shapes that are not known here come out right, if without their comments.

@@ -480,3 +480,65 @@ fn an_object_that_no_api_server_takes_is_refused_by_its_name_and_one_that_just_f
     let answered = review::answer(list.as_bytes(), &mut out).unwrap();
     assert_eq!((answered.objects, answered.failure), (3, Some(review::Failure::Object(error))));
 }
+
+/// V12 compares these annotations byte for byte with those that an earlier release wrote, and C4 restores a stored one only if
+/// conversion would write the same text. The inputs are spelled as the API server does: compact, sorted, and with `<` escaped.
+#[test]
+fn the_bytes_of_the_annotations_never_change() {
+    let annotations = |from: Version, to, metadata: &str, spec: &str| {
+        let object = format!(
+            r#"{{"apiVersion":"{}","kind":"GarageCluster","metadata":{metadata},"spec":{spec}}}"#,
+            from.api_version()
+        );
+        let mut out = Vec::new();
+        convert_raw(object.as_bytes(), to, &mut out).unwrap();
+        serde_json::from_slice::<Value>(&out).unwrap()["metadata"]["annotations"].take()
+    };
+    let gateway = r#"{"env":[{"name":"A","value":"\u003cé\u003e\n\"/"}],"replicas":2,"x":1e+21}"#;
+    let pools = r#"[{"capacity":"2Ti","name":"fast","x":0.10}]"#;
+    for (metadata, spec, expected) in [
+        (
+            "{}",
+            format!(r#"{{"gateway":{gateway},"storage":{{"nodeLocalPools":{pools}}}}}"#),
+            json!({
+                GATEWAY_ANNOTATION: gateway,
+                POOLS_ANNOTATION: pools,
+                MARKER_ANNOTATION: "gateway-tier-present,node-local-pools-present",
+            }),
+        ),
+        (
+            r#"{"annotations":null}"#,
+            format!(r#"{{"gateway":{gateway},"storage":null}}"#),
+            json!({
+                GATEWAY_ANNOTATION: gateway,
+                MARKER_ANNOTATION: "gateway-tier-present",
+                CARRIED_ANNOTATION: r#"{"/spec/storage":null,"/metadata/annotations":null}"#,
+            }),
+        ),
+        (
+            r#"{"annotations":{"garage.rajsingh.info/holdfast-carried":"\u003c","garage.rajsingh.info/v1beta2-gateway-tier":"x"}}"#,
+            r#"{"connectTo":{},"gateway":true,"replicas":1,"storage":{"nodeLocalPools":[]}}"#.to_owned(),
+            json!({CARRIED_ANNOTATION: concat!(
+                r#"{"/spec/replicas":1,"/spec/gateway":true,"/spec/storage/nodeLocalPools":[],"/spec/storage":{},"#,
+                r#""/metadata/annotations/garage.rajsingh.info~1v1beta2-gateway-tier":"x","#,
+                r#""/metadata/annotations/garage.rajsingh.info~1holdfast-carried":"\u003c"}"#,
+            )}),
+        ),
+    ] {
+        assert_eq!(annotations(Version::V1beta2, Version::V1beta1, metadata, &spec), expected, "{spec}");
+    }
+    for (spec, carried) in [
+        (r#"{"gateway":false,"replicas":3,"storage":{}}"#, r#"{"/spec/gateway":false,"/spec/storage":{}}"#),
+        (
+            r#"{"affinity":{},"connectTo":{},"gateway":false,"replicas":0,"storage":{"env":["\u0026"]}}"#,
+            r#"{"/spec/gateway":false,"/spec/affinity":{},"/spec/replicas":0,"/spec/storage":{"env":["\u0026"]}}"#,
+        ),
+        (
+            r#"{"capacityReservePercent":5,"gateway":true,"storage":{"a/b~":1.50,"data":{"size":"1Ti"},"metadata":{}}}"#,
+            r#"{"/spec/capacityReservePercent":5,"/spec/storage/a~1b~0":1.50,"/spec/storage/data":{"size":"1Ti"}}"#,
+        ),
+    ] {
+        let written = annotations(Version::V1beta1, Version::V1beta2, "{}", spec);
+        assert_eq!(written, json!({CARRIED_ANNOTATION: carried}), "{spec}");
+    }
+}

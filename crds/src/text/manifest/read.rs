@@ -17,8 +17,7 @@ const MAX_NODES: usize = 1_000_000;
 
 /// Reads a stream. JSON is recognized by its first character.
 pub fn read(text: &str) -> (Format, Vec<Document<'_>>) {
-    let start = text.trim_start_matches('\u{feff}').trim_start();
-    if start.starts_with(['{', '['])
+    if text.trim_start().starts_with(['{', '['])
         && let Some(documents) = read_json(text)
     {
         return (Format::Json, documents);

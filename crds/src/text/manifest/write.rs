@@ -1,139 +1,36 @@
 //! YAML output in block style. Strings are quoted whenever any YAML reader might take them for something else; kubectl
 //! reads `yes` as a boolean, and an annotation that is no string is refused.
 
+use serde::{Serialize, Serializer};
 use serde_json::Value;
-
-use super::read::{boolean, is_null};
+use serde_saphyr::DoubleQuoted;
 
 /// Writes one document, without `---`, ending in a newline.
 pub fn to_yaml(value: &Value) -> String {
-    let mut out = String::new();
-    match value {
-        Value::Object(map) if !map.is_empty() => write_members(value, 0, &mut out),
-        Value::Array(list) if !list.is_empty() => write_elements(value, 0, &mut out),
-        other => {
-            write_scalar(other, 1, &mut out);
-            out.push('\n');
-        }
-    }
-    out
+    // A long line stays whole, so that it can be searched for and copied.
+    let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
+    // Every JSON value can be written, and its JSON text would be YAML too.
+    serde_saphyr::to_string_with_options(&Quoting(value), options).unwrap_or_else(|_| format!("{value}\n"))
 }
 
-fn indent(depth: usize, out: &mut String) {
-    for _ in 0..depth {
-        out.push_str("  ");
-    }
+/// Flux or envsubst could turn an unquoted `${NAME}` into a number, and kubectl refuses a block scalar that begins with a tab.
+fn needs_quotes(text: &str) -> bool {
+    text.trim_start_matches('\n').starts_with('\t') || super::has_placeholder(text) && !text.contains('\n')
 }
 
-fn write_members(value: &Value, depth: usize, out: &mut String) {
-    for (i, (key, value)) in value.as_object().into_iter().flatten().enumerate() {
-        if i > 0 {
-            indent(depth, out);
-        }
-        write_string(key, out);
-        out.push(':');
-        match value {
-            Value::Object(map) if !map.is_empty() => {
-                out.push('\n');
-                indent(depth + 1, out);
-                write_members(value, depth + 1, out);
+/// Quotes more strings than YAML requires.
+struct Quoting<'a>(&'a Value);
+
+impl Serialize for Quoting<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::String(text) if needs_quotes(text) => DoubleQuoted(text).serialize(serializer),
+            Value::Array(list) => serializer.collect_seq(list.iter().map(Quoting)),
+            Value::Object(map) => {
+                serializer.collect_map(map.iter().map(|(key, value)| (key, Quoting(value))))
             }
-            Value::Array(list) if !list.is_empty() => {
-                out.push('\n');
-                indent(depth, out);
-                write_elements(value, depth, out);
-            }
-            other => {
-                out.push(' ');
-                write_scalar(other, depth + 1, out);
-                out.push('\n');
-            }
+            other => other.serialize(serializer),
         }
-    }
-}
-
-fn write_elements(value: &Value, depth: usize, out: &mut String) {
-    for (i, element) in value.as_array().into_iter().flatten().enumerate() {
-        if i > 0 {
-            indent(depth, out);
-        }
-        out.push_str("- ");
-        match element {
-            Value::Object(map) if !map.is_empty() => write_members(element, depth + 1, out),
-            Value::Array(list) if !list.is_empty() => write_elements(element, depth + 1, out),
-            other => {
-                write_scalar(other, depth + 1, out);
-                out.push('\n');
-            }
-        }
-    }
-}
-
-/// `depth` is the indentation of the lines of a multiline string.
-fn write_scalar(value: &Value, depth: usize, out: &mut String) {
-    match value {
-        Value::String(text) if is_block(text) => write_block(text, depth, out),
-        Value::String(text) => write_string(text, out),
-        // Empty lists and mappings are the same in JSON.
-        other => out.push_str(&other.to_string()),
-    }
-}
-
-/// Whether every YAML parser reads the text literally: it has no control character, and no line break except `\n`.
-fn is_printable(text: &str) -> bool {
-    text.bytes().all(|byte| (b' '..=b'~').contains(&byte))
-}
-
-/// Whether the text can be a block scalar: its first line determines the indentation, and it ends with at most one line break.
-/// Many editors would strip trailing spaces.
-fn is_block(text: &str) -> bool {
-    let lines = text.strip_suffix('\n').unwrap_or(text);
-    text.contains('\n')
-        && !lines.starts_with([' ', '\n'])
-        && !lines.is_empty()
-        && !lines.ends_with('\n')
-        && lines.split('\n').all(|line| is_printable(line) && !line.ends_with(' '))
-}
-
-fn write_block(text: &str, depth: usize, out: &mut String) {
-    let lines = text.strip_suffix('\n');
-    out.push_str(if lines.is_some() { "|" } else { "|-" });
-    for line in lines.unwrap_or(text).split('\n') {
-        out.push('\n');
-        if !line.is_empty() {
-            indent(depth, out);
-            out.push_str(line);
-        }
-    }
-}
-
-/// A string that is safe without quotes begins with a letter or a slash, and has nothing that ends it or begins a comment.
-fn is_plain(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
-        && is_printable(text)
-        && !text.ends_with([' ', ':'])
-        && !text.contains(": ")
-        && !text.contains(" #")
-        && !is_null(text)
-        && boolean(text).is_none()
-}
-
-fn write_string(text: &str, out: &mut String) {
-    if is_plain(text) {
-        out.push_str(text);
-    } else if !text.contains('\'') && is_printable(text) {
-        out.push('\'');
-        out.push_str(text);
-        out.push('\'');
-    } else {
-        // A JSON string is a double-quoted YAML string, but for two line breaks that JSON allows bare.
-        let quoted = Value::from(text).to_string();
-        out.push_str(
-            &quoted
-                .replace('\u{85}', "\\u0085")
-                .replace('\u{2028}', "\\u2028")
-                .replace('\u{2029}', "\\u2029"),
-        );
     }
 }
 
@@ -148,6 +45,8 @@ mod tests {
 
     fn back(value: &Value) -> Value {
         let text = to_yaml(value);
+        // A port of libyaml, as kubectl's parser is.
+        assert_eq!(serde_norway::from_str::<Value>(&text).ok().as_ref(), Some(value), "{text}");
         let mut documents = read_yaml(&text);
         assert_eq!(documents.len(), 1, "{text}");
         documents.pop().unwrap().content.unwrap_or_else(|e| panic!("{e}: {text}")).to_value()
@@ -178,8 +77,9 @@ mod tests {
             "<<",
             "=",
             "*a",
-            "é",
             "'tis",
+            "${PORT}",
+            "1.${MINOR}",
         ] {
             let text = to_yaml(&json!({"a": word}));
             assert!(text.starts_with("a: '") || text.starts_with("a: \""), "{text}");
@@ -195,7 +95,7 @@ mod tests {
         });
         assert_eq!(
             to_yaml(&value),
-            "kind: GarageCluster\nspec:\n  storage:\n    replicas: 3\n    env:\n    - name: A\n      value: '1'\n    - - 1\n      - []\n    data: {}\n  pools: []\n"
+            "kind: GarageCluster\nspec:\n  storage:\n    replicas: 3\n    env:\n    - name: A\n      value: \"1\"\n    - - 1\n      - []\n    data: {}\n  pools: []\n"
         );
         assert_eq!(back(&value), value);
     }
@@ -205,8 +105,14 @@ mod tests {
         let value = json!({"a": "It's one, or [two]: see `c`.", "b": "Garage's own.", "c": ["x\n\n  y # z", "x\n"], "d": " x\ny"});
         assert_eq!(
             to_yaml(&value),
-            "a: \"It's one, or [two]: see `c`.\"\nb: Garage's own.\nc:\n- |-\n  x\n\n    y # z\n- |\n  x\nd: \" x\\ny\"\n"
+            "a: \"It's one, or [two]: see `c`.\"\nb: Garage's own.\nc:\n- |-\n  x\n\n    y # z\n- |\n  x\nd: |2-\n   x\n  y\n"
         );
+        assert_eq!(back(&value), value);
+    }
+
+    #[test]
+    fn text_that_begins_with_a_tab_is_read_back() {
+        let value = json!(["\tb\nc", "\n\tb"]);
         assert_eq!(back(&value), value);
     }
 

@@ -386,8 +386,8 @@ fn a_secret_never_guesses_the_name_of_its_bucket() {
     let credentials = Credentials { id: "K".into(), secret: SecretKey("secret".into()) };
     let addresses = secret::Addresses::default();
     let first = secret::render(&key, &credentials, &addresses, None, &catalog(&bucket, &key)).unwrap();
-    assert_eq!(secret::entry(&first, "bucket"), Some("www"));
-    assert_eq!(secret::entry(&first, "website-url"), Some("http://www.example"));
+    assert_eq!(secret::entry(&first, "bucket").as_deref(), Some("www"));
+    assert_eq!(secret::entry(&first, "website-url").as_deref(), Some("http://www.example"));
     let pruned = |stored| secret::render(&key, &credentials, &addresses, stored, &Catalog::default());
     assert_eq!(pruned(Some(&first)).unwrap(), first);
     assert!(pruned(None).unwrap_err().is_waiting);

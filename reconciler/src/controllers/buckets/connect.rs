@@ -239,7 +239,8 @@ pub(super) async fn rpc_secret(shared: &Shared, connection: &Connection) -> Resu
                         "{wanted} is not an RPC secret; it must be 64 hexadecimal characters"
                     ))
                 };
-                let rpc = entry(&secret, &source.key).and_then(parse_rpc_secret).ok_or_else(invalid)?;
+                let rpc =
+                    entry(&secret, &source.key).as_deref().and_then(parse_rpc_secret).ok_or_else(invalid)?;
                 if in_use.is_none_or(|fingerprint| *fingerprint == rpc_fingerprint(&rpc)) {
                     return Ok(rpc);
                 }

@@ -43,7 +43,7 @@ pub(super) async fn configurations(shared: &Shared, cluster: &GarageCluster) -> 
             }
             Source::Secret(secret) => {
                 let secret = shared.secret(&Name::new(&name.namespace, secret)).await?;
-                secret.as_ref().and_then(|it| entry(it, KEY)).map(str::to_owned)
+                secret.as_ref().and_then(|it| entry(it, KEY))
             }
         };
     }

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use super::Client;
 use crate::controller_runtime::spans;
-use crate::garage::tls::{self, CaError, Https};
+use crate::garage::tls::{self, CaError};
 use crate::garage::{AdminUrl, Endpoint, Error, StatusKind, wire};
 
 /// The largest buffered response, in bytes. `ListWorkers?node=*` has about 20 KB per node, and a metrics page 100 KB per peer;
@@ -50,26 +50,17 @@ pub struct Http {
     /// Trusted in addition to the system's root certificates.
     extra_roots: Arc<RootCertStore>,
     /// Built on first use, because that reads the system's certificates from disk.
-    https: Arc<OnceLock<Result<Https, Error>>>,
+    https: Arc<OnceLock<Result<reqwest::Client, Error>>>,
     /// The nodes that are reached by URL instead of at their endpoint's address.
     urls: Arc<BTreeMap<NodeId, AdminUrl>>,
     pub(super) deadlines: Deadlines,
 }
 
 impl Http {
-    /// Creates an HTTP client without proxies, redirects or connection reuse. A redirect would send the token elsewhere. A
-    /// Pod's address may soon belong to another Pod, and only on a new connection does "refused" certainly mean "not executed".
+    /// Creates an HTTP client without proxies, redirects or connection reuse.
     pub fn new(deadlines: Deadlines) -> Result<Self, Error> {
-        let inner = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(redirect::Policy::none())
-            .pool_max_idle_per_host(0)
-            .http1_only()
-            .connect_timeout(deadlines.connect)
-            .build()
-            .map_err(|_| Error::Refused)?;
         Ok(Self {
-            inner,
+            inner: client(RootCertStore::empty(), deadlines)?,
             extra_roots: Arc::new(RootCertStore::empty()),
             https: Arc::default(),
             urls: Arc::default(),
@@ -105,19 +96,40 @@ impl Http {
     ) -> BoxFuture<'_, Result<reqwest::Response, Error>> {
         Box::pin(async move {
             let request = request.build().map_err(|e| transport_error(&e))?;
-            if request.url().scheme() != "https" {
-                return self.inner.execute(request).await.map_err(|e| transport_error(&e));
-            }
-            let https =
-                self.https.get_or_init(|| Https::new((*self.extra_roots).clone(), self.deadlines.connect));
-            https.as_ref().map_err(|error| *error)?.execute(request).await
+            let client = if request.url().scheme() == "https" { self.https()? } else { &self.inner };
+            client.execute(request).await.map_err(|e| transport_error(&e))
         })
+    }
+
+    /// The client that also trusts the system's root certificates. If the system has none, calls fail with
+    /// [`crate::garage::TlsError::UnknownIssuer`].
+    fn https(&self) -> Result<&reqwest::Client, Error> {
+        let https = self.https.get_or_init(|| {
+            let mut roots = (*self.extra_roots).clone();
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            client(roots, self.deadlines)
+        });
+        https.as_ref().map_err(|error| *error)
     }
 
     /// The deadlines.
     pub const fn deadlines(&self) -> Deadlines {
         self.deadlines
     }
+}
+
+/// A proxy or a redirect would send the token elsewhere. No connection is reused: a Pod's address may soon belong to another
+/// Pod, and only on a new connection does "refused" certainly mean "not executed".
+fn client(roots: RootCertStore, deadlines: Deadlines) -> Result<reqwest::Client, Error> {
+    reqwest::Client::builder()
+        .tls_backend_preconfigured(tls::config(roots)?)
+        .no_proxy()
+        .redirect(redirect::Policy::none())
+        .pool_max_idle_per_host(0)
+        .http1_only()
+        .connect_timeout(deadlines.connect)
+        .build()
+        .map_err(|_| Error::Refused)
 }
 
 /// The deadline includes reading the body, so a slow response times out too.
@@ -228,7 +240,7 @@ fn status_kind(status: StatusCode, body: &[u8]) -> StatusKind {
 /// reqwest reports a connect timeout as both kinds of error. What matters is that no connection was established.
 fn transport_error(error: &reqwest::Error) -> Error {
     if error.is_connect() {
-        Error::Refused
+        tls::cause(error).map_or(Error::Refused, Error::Tls)
     } else if error.is_timeout() {
         Error::Timeout
     } else {

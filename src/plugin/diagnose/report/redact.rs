@@ -111,7 +111,7 @@ pub(super) fn object(object: &mut Value, secrets: &mut Vec<String>) {
 
 /// Garage's configuration as data, without its comments and secrets; `None` if it is not valid TOML.
 pub(super) fn config(text: &str, secrets: &mut Vec<String>) -> Option<Value> {
-    let mut settings: Value = toml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+    let mut settings: Value = toml::from_str(text).ok()?;
     walk(&mut settings, secrets);
     Some(settings)
 }

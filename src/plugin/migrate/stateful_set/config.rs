@@ -102,7 +102,7 @@ fn bytes(value: &Value) -> Option<u64> {
 
 impl Config {
     pub fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str(text.trim_start_matches('\u{feff}')).map(Self).map_err(|error| {
+        toml::from_str(text).map(Self).map_err(|error| {
             let before = error.span().and_then(|it| text.get(..it.start)).unwrap_or_default();
             format!(
                 "line {} of its garage.toml is not TOML; replace any placeholder there with its value",

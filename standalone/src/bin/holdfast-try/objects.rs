@@ -22,7 +22,13 @@ pub struct Objects {
 impl Objects {
     /// Makes the bucket.
     pub async fn create(garages: &Garages) -> Result<Self, Error> {
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).no_proxy().build()?;
+        // reqwest needs a TLS provider even for plain HTTP. This fails only if one is installed already.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let http = reqwest::Client::builder()
+            .tls_certs_only([])
+            .timeout(Duration::from_secs(30))
+            .no_proxy()
+            .build()?;
         let admin = garages.nodes[0].admin;
         let post = async |call: &str, body: Value| -> Result<Value, Error> {
             let request = http.post(format!("http://{admin}/v2/{call}")).bearer_auth(TOKEN).json(&body);
