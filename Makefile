@@ -40,8 +40,8 @@ test: ## Run the first tier: unit and property tests, checks, and one site on a 
 	@tests/run.sh quick
 
 .PHONY: ci
-ci: ## Run the second tier: the linter, slow tests and the cluster suites (PART=lint, unit or cluster runs one part)
-	@tests/run.sh ci $(PART)
+ci: ## Run the second tier: the linter, slow tests and the cluster suites (PART=lint, unit or cluster runs one part, and SHARD=1/4 a share of the last)
+	@tests/run.sh ci '$(PART)' $(SHARD)
 
 # The tests of the first two tiers run on the prebuilt programs of `make ci`. Any others need those that the soak compiles.
 PREBUILT := $(filter quick ci,$(TIER))

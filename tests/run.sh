@@ -3,12 +3,13 @@
 #
 #   tests/run.sh quick                      make test
 #   tests/run.sh ci [lint|unit|cluster]     make ci, or one part of it
+#   tests/run.sh ci cluster K/N             every Nth cluster suite, beginning with the Kth
 #
 # Everything is built first, so that only work with the lowest priority runs beside a test with a deadline. No step is repeated or left out.
 # shellcheck disable=SC2329 # `step` and `prepare` call the functions that they are given
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
-tier=${1:?quick or ci} only=${2:-}
+tier=${1:?quick or ci} only=${2:-} share=${3:-}
 [[ $tier =~ ^(quick|ci)$ ]] || { echo "The tier must be quick or ci." >&2; exit 2; }
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 logs=$(mktemp -d)
@@ -22,10 +23,8 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 unset HOLDFAST_SKIP_MISSING_TOOLS HOLDFAST_SUITE HOLDFAST_GARAGE_STAND_IN
 tests=(cargo test --locked --no-fail-fast)
 
-# Suites mostly wait. A machine with two cores can serve four clusters, and .ci/run, which has the machine to itself, asks for that.
-places=${HOLDFAST_CLUSTERS:-2}
-# `federation_turns` runs three operators. `admission` keeps more than one core busy, and allows no failed request.
-declare -A needs=([federation_turns]=2 [admission]=2)
+# shellcheck source=tests/schedule.bash
+source tests/schedule.bash
 
 timed() { # timed NAME COMMAND...: records the seconds that it took, its CPU time, and a failure
   local name=$1 TIMEFORMAT="%0R %0U %0S $1" ended; shift
@@ -93,28 +92,19 @@ suite_in_the_background() {
   local log="$logs/suite $1.log" result=passed
   timed "suite $1" suite "$1" >"$log" 2>&1 || result=FAILED
   printf '\n== suite %s %s, after %d min\n%s\n' "$1" "$result" "$((SECONDS / 60))" \
-    "$(if [ "$result" = passed ]; then grep -E '^test result|: skipped' "$log"; else grep -v '^took ' "$log"; fi)"
+    "$(if [ "$result" = passed ]; then grep -E '^test result|: skipped' "$log"; else grep -vE '^(took|cpu) ' "$log"; fi)"
 }
-# Starts the suites in their order, as places become free. Only one runs on real kubelets at a time, because the Nodes of each are in a
-# cgroup that weighs more than all other suites together.
 cluster_suites() {
-  local at name ended free=$places
-  local -A running=() taken=()
-  echo "${#waiting[@]} suites, on at most $places clusters at once: ${waiting[*]}"
-  while [ "${#waiting[@]}" -gt 0 ] || [ "${#running[@]}" -gt 0 ]; do
-    for at in "${!waiting[@]}"; do
-      name=${waiting[at]}
-      taken[$name]=$((${needs[$name]:-1} < places ? ${needs[$name]:-1} : places))
-      if [[ $name == kubelet* && ${running[*]} == *kubelet* ]]; then continue; fi
-      [ "${taken[$name]}" -le "$free" ] || break
-      suite_in_the_background "$name" &
-      running[$!]=$name free=$((free - taken[$name]))
-      unset "waiting[at]"
-    done
-    wait -n -p ended "${!running[@]}" || echo "the job of the suite ${running[$ended]}" >>"$logs/failed"
-    free=$((free + taken[${running[$ended]}]))
-    unset "running[$ended]"
-  done
+  echo "${#waiting[@]} suites, on at most $most_places clusters at once: ${waiting[*]}"
+  schedule suite_in_the_background "${waiting[@]}" || echo 'the job of a suite' >>"$logs/failed"
+}
+
+# A table of the lines `cpu SUITE PROGRAM=SECONDS...` with which the suites end.
+cpu_by_program() {
+  grep -h '^cpu ' "$logs"/*.log | awk '
+    NR == 1 { printf "\n== CPU seconds of the suites, by program\n"; for (i = 3; i <= NF; i++) { split($i, it, "="); printf "%s  ", name[i] = it[1] } print "" }
+    { for (i = 3; i <= NF; i++) { split($i, it, "="); sum[i] += it[2]; printf "%" length(name[i]) "d  ", it[2] } print $2 }
+    END { if (NR > 1) { for (i = 3; i in name; i++) printf "%" length(name[i]) "d  ", sum[i]; print "in all" } }'
 }
 
 finish() {
@@ -125,6 +115,7 @@ finish() {
     { seconds = $1; cpu = $2 + $3; sub(/^[0-9]+ [0-9]+ [0-9]+ /, ""); printf "%8d %8d  %s\n", seconds, cpu + nodes[$0], $0 }' \
     "$logs"/*.log "$logs/times"
   printf '%8d           in all\n' "$SECONDS"
+  cpu_by_program
   if grep -qs '^took ' "$logs"/suite*.log; then
     printf '\n== Cluster tests that took 30 seconds or more\n'
     grep -h '^took ' "$logs"/suite*.log | awk '$2 >= 30 { printf "%8d  %s: %s\n", $2, $4, $5 }' | sort -nr
@@ -187,6 +178,7 @@ lint() {
     nice -n 19 make --no-print-directory shellcheck clippy
 }
 case $only in '') steps=6 ;; lint) steps=2 ;; unit) steps=4 ;; cluster) steps=3 ;; *) echo "PART must be lint, unit or cluster." >&2; exit 2 ;; esac
+[[ -z $share || $only == cluster ]] || { echo "SHARD needs PART=cluster." >&2; exit 2; }
 tests/needs.sh "$([ "$only" = lint ] && echo lint || echo ci)" || exit
 export HOLDFAST_PROGRAMS=$target/programs/ci HOLDFAST_GARAGE_STAND_IN=$target/programs/ci/garage
 prepare 'Get the pinned programs' programs
@@ -202,6 +194,8 @@ case $only in
     timed "$sweeps" models >"$logs/$sweeps.log" 2>&1 | timed "$checks" slow_checks 2>&1 | tee "$logs/$checks.log"
     ;;
   cluster)
+    names=$(shard "${share:-1/1}" "${waiting[@]}") || exit 2
+    mapfile -t waiting <<<"$names"
     heading 'Cluster suites'
     cluster_suites
     ;;

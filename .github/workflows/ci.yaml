@@ -44,19 +44,24 @@ jobs:
         with:
           assets: ci
       - run: make ci PART=unit
+  # Together, the shards run every suite once, whatever their number.
   cluster:
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
         with:
           assets: ci
-      - run: make ci PART=cluster HOLDFAST_CLUSTERS=4
+      - run: make ci PART=cluster SHARD=${{ matrix.shard }}/${{ strategy.job-total }} HOLDFAST_CLUSTERS=4
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: cluster-logs
+          name: cluster-logs-${{ matrix.shard }}
           path: target/debug/bed-logs
   # The lint job checks licences, bans and sources. Advisories need their database.
   advisories:

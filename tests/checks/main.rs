@@ -15,6 +15,7 @@ mod leftovers;
 mod logs;
 mod off_site_copy;
 mod report;
+mod schedule;
 mod startup;
 mod tiers;
 mod traces;

@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use crate::bed::daemon::GO_SETTINGS;
 use crate::bed::{assets, tools};
 use crate::error::{Doing as _, Error, Result};
 
@@ -49,6 +50,7 @@ pub fn template(values: &[&str]) -> Result<Option<Vec<Value>>> {
 pub fn template_of(chart: &Path, values: &[&str]) -> Result<Option<Vec<Value>>> {
     let Some(helm) = built(assets::control_plane("helm", assets::KUBERNETES))? else { return Ok(None) };
     let mut command = Command::new(helm);
+    command.envs(GO_SETTINGS);
     command.args(["template", "garage-holdfast"]).arg(chart).args(["--namespace", "holdfast-system"]);
     for value in values {
         command.args(["--set-json", value]);

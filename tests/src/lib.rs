@@ -10,6 +10,7 @@ pub mod balancer;
 pub mod bed;
 pub mod chart;
 pub mod claims;
+mod cpu;
 pub mod deadline;
 pub mod demo;
 pub mod error;

@@ -4,11 +4,11 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::agent::Agent;
@@ -115,9 +115,19 @@ impl Bed {
 
     /// The replica that leads now.
     pub async fn leader(&self) -> Result<Replica> {
-        let leases: Api<Lease> = Api::namespaced(self.client.clone(), NAMESPACE);
-        let lease = leases.get(NAMESPACE).await.doing(|| "reading the operator's Lease")?;
-        let holder = lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default();
+        self.replica_of(&self.lease().await?.holder_identity.unwrap_or_default()).await
+    }
+
+    fn leases(&self) -> Api<Lease> {
+        Api::namespaced(self.client.clone(), NAMESPACE)
+    }
+
+    async fn lease(&self) -> Result<LeaseSpec> {
+        let lease = self.leases().get(NAMESPACE).await.doing(|| "reading the operator's Lease")?;
+        Ok(lease.spec.unwrap_or_default())
+    }
+
+    async fn replica_of(&self, holder: &str) -> Result<Replica> {
         let found = self.replicas().await?.into_iter().find(|replica| holder.starts_with(&replica.pod));
         found.ok_or_else(|| Error::other(format!("no replica leads (the Lease says {holder:?})")))
     }
@@ -127,6 +137,28 @@ impl Bed {
         let leader = self.leader().await?;
         leader.agent.signal(NAMESPACE, &leader.pod, signal)?;
         Ok(leader.pod)
+    }
+
+    /// Kills the leader, and shortens its Lease so that the next one begins within seconds. It is for tests that kill many leaders,
+    /// and whose subject is not the election. It does nothing while the last leader that it killed has no successor.
+    pub async fn replace_leader(&self) -> Result<()> {
+        // Time for a request of the killed process to end.
+        const SECONDS: i32 = 2;
+        let lease = self.lease().await?;
+        if lease.lease_duration_seconds == Some(SECONDS) {
+            return Ok(());
+        }
+        let holder = lease.holder_identity.unwrap_or_default();
+        let leader = self.replica_of(&holder).await?;
+        leader.agent.signal(NAMESPACE, &leader.pod, nix::sys::signal::Signal::SIGKILL)?;
+        // The identity is that of one process, so the Lease of a successor is never shortened.
+        let patch = serde_json::from_value(json!([
+            {"op": "test", "path": "/spec/holderIdentity", "value": holder},
+            {"op": "replace", "path": "/spec/leaseDurationSeconds", "value": SECONDS},
+        ]));
+        let patch = Patch::<()>::Json(patch.map_err(|error| Error::other(error.to_string()))?);
+        let patched = self.leases().patch(NAMESPACE, &PatchParams::default(), &patch).await;
+        patched.map(drop).doing(|| "shortening the operator's Lease")
     }
 
     /// Kills the leader repeatedly, each time after a new write since the mark, so that it makes little progress in between.

@@ -19,10 +19,12 @@ use std::time::Duration;
 
 use clap::ValueEnum as _;
 use libtest_mimic::{Arguments, Failed, Trial};
+use nix::unistd::{getpid, getppid};
 use tokio::runtime::Runtime;
 use tokio::sync::OnceCell;
 
 use crate::bed::{self, Bed, kubelets};
+use crate::cpu::Meter;
 use crate::error::Error;
 use crate::times::Times;
 
@@ -230,7 +232,7 @@ fn without_running(names: &[&str], arguments: &Arguments) -> ExitCode {
 }
 
 fn run_standalone(suite: &str, tests: Vec<Test<StandaloneBody>>, arguments: &Arguments) -> ExitCode {
-    let times = Arc::new(Times::default());
+    let (times, cpu) = (Arc::new(Times::default()), Meter::start(getpid()));
     let trial = |test: Test<StandaloneBody>| {
         let times = times.clone();
         Trial::test(test.name, move || {
@@ -240,12 +242,14 @@ fn run_standalone(suite: &str, tests: Vec<Test<StandaloneBody>>, arguments: &Arg
         })
     };
     let conclusion = libtest_mimic::run(arguments, tests.into_iter().map(trial).collect());
-    print!("{}", times.lines(suite));
+    println!("{}{}", times.lines(suite), cpu.line(suite));
     conclusion.exit_code()
 }
 
 fn run_in_a_bed(suite: &str, options: &bed::Options, tests: Vec<Test>, arguments: &Arguments) -> ExitCode {
     let root = bed::enter();
+    // The parent is the first process of the test environment, which adopts its orphans.
+    let cpu = Meter::start(getppid());
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => Arc::new(runtime),
         Err(error) => {
@@ -264,7 +268,7 @@ fn run_in_a_bed(suite: &str, options: &bed::Options, tests: Vec<Test>, arguments
         })
         .collect();
     let conclusion = libtest_mimic::run(arguments, trials);
-    print!("{}", times.lines(suite));
+    println!("{}{}", times.lines(suite), cpu.line(suite));
     if conclusion.has_failed() && bed.get().is_some_and(Result::is_ok) {
         let kept = bed::beside_the_program("bed-logs").join(suite);
         match bed::keep_logs(&root.join("logs"), &kept) {

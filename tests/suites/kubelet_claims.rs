@@ -260,6 +260,9 @@ async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>)
         "{refusal}"
     );
     admin.run("hold kn-2", 0).await?;
+    // Two minutes after the last reboot, a peer's attempt to reach the member's old address times out. Garage then reports the member
+    // as down for 30 s, although it is connected. That can be just after the proof.
+    admin.await_hold_proving_again().await?;
     admin.wait_for("hold").await?;
     assert!(admin.run("hold kn-2 --wait", 0).await?.contains("SafeToService"));
     assert!(admin.run("restore-snapshot kn-2 --yes", 0).await?.contains("Z is restored"));

@@ -9,11 +9,11 @@ use holdfast_tests::claims;
 use holdfast_tests::deadline::Deadline;
 use holdfast_tests::load::Load;
 use holdfast_tests::plugin::Running;
-use holdfast_tests::site::{POLL_INTERVAL, Site};
+use holdfast_tests::site::{POLL_INTERVAL, Site, condition};
 use holdfast_tests::times::sleep;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{Api, ListParams, Resource, ResourceExt};
+use kube::api::{Api, DynamicObject, ListParams, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -25,6 +25,11 @@ pub const WITHIN: Duration = Duration::from_secs(900);
 /// Tries until it succeeds, for what Kubernetes propagates in its own time.
 pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
     Ok(Deadline::new(WITHIN, POLL_INTERVAL).retry(what, attempt).await?)
+}
+
+fn replacement_of(site: &DynamicObject) -> Result<Value> {
+    let record = site.annotations().get("garage.rajsingh.info/replace-disk");
+    Ok(record.map_or(Ok(Value::Null), |text| serde_json::from_str(text))?)
 }
 
 /// An administrator of one site.
@@ -74,10 +79,7 @@ impl Admin {
 
     /// The record of the current or last disk replacement.
     pub async fn replacement(&self) -> Result<Value> {
-        let annotations = self.site.get(&self.bed.client).await?.metadata.annotations.unwrap_or_default();
-        Ok(annotations
-            .get("garage.rajsingh.info/replace-disk")
-            .map_or(Ok(Value::Null), |text| serde_json::from_str(text))?)
+        replacement_of(&self.site.get(&self.bed.client).await?)
     }
 
     /// Kills the operator whenever a replacement has reached another step, or has changed a claim or a Pod of its own, until a condition
@@ -85,20 +87,21 @@ impl Admin {
     pub async fn kill_operator_at_each_step(&self, kind: &str, reason: &str) -> Result<Vec<String>> {
         let (mut steps, mut last) = (Vec::<String>::new(), String::new());
         loop {
-            let (record, site) = (self.replacement().await?, json!(self.site.get(&self.bed.client).await?));
+            let object = self.site.get(&self.bed.client).await?;
+            let (record, site) = (replacement_of(&object)?, object.data);
             let step = record["step"].as_str().unwrap_or_default();
             steps.extend(
                 (!step.is_empty() && steps.last().is_none_or(|last| last != step)).then(|| step.to_owned()),
             );
-            if holdfast_tests::site::condition(&site, kind)["reason"] == reason {
+            if condition(&site, kind)["reason"] == reason {
                 return Ok(steps);
             }
             let mut objects = self.names::<PersistentVolumeClaim>().await?;
             objects.extend(self.names::<Pod>().await?.into_iter().filter(|it| it.ends_with("-disk-task")));
             let state = format!("{step} {} {objects:?}", site["status"]["keptVolumes"]);
             if state != std::mem::replace(&mut last, state.clone()) && !step.is_empty() {
-                let kill = async || Ok(self.bed.signal_leader(nix::sys::signal::Signal::SIGKILL).await?);
-                println!("{step}: killed {}", eventually("a leader is killed", kill).await?);
+                eventually("a leader is killed", async || Ok(self.bed.replace_leader().await?)).await?;
+                println!("{step}: killed the operator");
             }
             sleep(Duration::from_millis(500)).await;
         }
@@ -168,6 +171,21 @@ impl Admin {
     pub async fn prove(&self) -> Result<()> {
         self.run("verify --again", 0).await?;
         self.wait_for("redundancy").await.map(drop)
+    }
+
+    /// Waits until the held member is out of service. If an outage has ended the proof, it asks for another, as the hold advises.
+    pub async fn await_hold_proving_again(&self) -> Result<()> {
+        eventually("the member is out of service", async || {
+            let object = self.site.get(&self.bed.client).await?.data;
+            if condition(&object, "FullyReplicated")["reason"] == "NotVerified"
+                && condition(&object, "NodeLocalOutOfService")["reason"] == "WaitingForProof"
+            {
+                self.prove().await?;
+            }
+            let hold = condition(&object, "NodeLocalOutOfService");
+            if hold["status"] == "True" { Ok(()) } else { Err(hold.to_string().into()) }
+        })
+        .await
     }
 
     pub async fn hold_reason(&self, reason: &str) -> Result<()> {

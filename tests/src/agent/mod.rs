@@ -83,8 +83,7 @@ pub struct AgentConfig {
     pub api_server: (IpAddr, u16),
     /// How long an ended container waits before it starts again.
     pub back_off: BackOffTimes,
-    /// Between two heartbeats (Lease and Node status). Each costs an API server what any other request does, and a kubelet renews its
-    /// Lease every 10 s too.
+    /// Between two heartbeats. Each renews the Lease, as a kubelet does every 10 s, and corrects the Node's status.
     pub heartbeat: Duration,
     /// The retry interval. ConfigMap and Secret volumes are refreshed at ten times this interval.
     pub retry: Duration,

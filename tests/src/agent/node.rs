@@ -22,6 +22,8 @@ use super::status::whole_seconds;
 const CALL_LIMIT: Duration = Duration::from_secs(15);
 /// The kubelet's lease duration.
 const LEASE_SECONDS: i32 = 40;
+/// How often an unchanged status is written again. A kubelet does it every five minutes.
+const STATUS_SECONDS: i64 = 60;
 
 /// Why a call to the API server failed.
 #[derive(Debug, thiserror::Error)]
@@ -208,7 +210,16 @@ impl Node {
         let name = &self.config.node_name;
         let api: Api<NodeObject> = Api::all(self.client());
         let node = self.call(api.get_status(name)).await?;
-        let known = node.status.and_then(|status| status.conditions).unwrap_or_default();
+        let status = node.status.unwrap_or_default();
+        let known = status.conditions.unwrap_or_default();
+        let boot_id = self.boot_id.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let is_recent = |at: &Time| Timestamp::now().as_second() - at.0.as_second() < STATUS_SECONDS;
+        let ready = known.iter().find(|it| it.type_ == "Ready" && it.status == "True");
+        if status.node_info.is_some_and(|info| info.boot_id == boot_id)
+            && ready.and_then(|it| it.last_heartbeat_time.as_ref()).is_some_and(is_recent)
+        {
+            return Ok(());
+        }
         let patch = json!({"status": self.status(&known, whole_seconds(Timestamp::now()))});
         self.call(api.patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))).await.map(drop)
     }

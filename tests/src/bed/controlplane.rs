@@ -64,7 +64,7 @@ impl ControlPlane {
         let make = |path: &Path| std::fs::create_dir_all(path).doing(|| format!("making {}", path.display()));
         make(&folder)?;
         make(logs)?;
-        // Internal components listen on this address.
+        // etcd listens on this address.
         let local = Ipv4Addr::new(127, 0, 0, address.octets()[3]);
         let address = IpAddr::V4(address);
         let certificates = Certificates::make(&folder.join("certificates"), &[address, SERVICE_IP])?;
@@ -101,9 +101,9 @@ impl ControlPlane {
             daemon(
                 "kube-controller-manager",
                 version,
-                controller_manager_args(local, &kubeconfig_of(users[1])?, &certificates),
+                controller_manager_args(&kubeconfig_of(users[1])?, &certificates),
             )?,
-            daemon("kube-scheduler", version, scheduler_args(local, &kubeconfig_of(users[2])?))?,
+            daemon("kube-scheduler", version, scheduler_args(&kubeconfig_of(users[2])?))?,
         ];
         let control_plane = Self {
             certificates,
@@ -231,6 +231,10 @@ fn etcd_args(local: Ipv4Addr, data: &Path) -> Vec<String> {
         format!("--listen-peer-urls=http://{local}:2380"),
         format!("--initial-advertise-peer-urls=http://{local}:2380"),
         format!("--initial-cluster=default=http://{local}:2380"),
+        // By default, each of the two timers wakes it ten times a second. It has no peers, and its log has every write.
+        "--heartbeat-interval=500".to_owned(),
+        "--election-timeout=2500".to_owned(),
+        "--backend-batch-interval=2s".to_owned(),
     ]
 }
 
@@ -261,31 +265,30 @@ fn api_server_args(
         // Node names do not resolve. For `kubectl exec` on real kubelets.
         "--kubelet-preferred-address-types=InternalIP".to_owned(),
         "--endpoint-reconciler-type=lease".to_owned(),
+        "--enable-priority-and-fairness=false".to_owned(),
         format!("--audit-policy-file={}", audit_policy.display()),
         format!("--audit-log-path={}", audit_log.display()),
     ]
 }
 
-fn controller_manager_args(local: Ipv4Addr, kubeconfig: &Path, certificates: &Certificates) -> Vec<String> {
+fn controller_manager_args(kubeconfig: &Path, certificates: &Certificates) -> Vec<String> {
     vec![
-        format!("--bind-address={local}"),
+        "--secure-port=0".to_owned(),
         format!("--kubeconfig={}", kubeconfig.display()),
-        format!("--authentication-kubeconfig={}", kubeconfig.display()),
-        format!("--authorization-kubeconfig={}", kubeconfig.display()),
         "--leader-elect=false".to_owned(),
-        "--controllers=*".to_owned(),
+        // No test has what these act on, and the first wakes ten times a second.
+        "--controllers=*,-attachdetach,-csrapproving,-csrcleaner,-csrsigning,-horizontalpodautoscaling,-replicationcontroller"
+            .to_owned(),
         "--use-service-account-credentials=true".to_owned(),
         format!("--service-account-private-key-file={}", certificates.service_account_key.display()),
         format!("--root-ca-file={}", certificates.ca.display()),
     ]
 }
 
-fn scheduler_args(local: Ipv4Addr, kubeconfig: &Path) -> Vec<String> {
+fn scheduler_args(kubeconfig: &Path) -> Vec<String> {
     vec![
-        format!("--bind-address={local}"),
+        "--secure-port=0".to_owned(),
         format!("--kubeconfig={}", kubeconfig.display()),
-        format!("--authentication-kubeconfig={}", kubeconfig.display()),
-        format!("--authorization-kubeconfig={}", kubeconfig.display()),
         "--leader-elect=false".to_owned(),
     ]
 }

@@ -14,6 +14,10 @@ use crate::error::{Doing as _, Error, Result};
 /// How long a process may take to end after SIGTERM before the test environment calls it hung.
 const TERMINATION: Duration = Duration::from_secs(30);
 
+/// The environment of Go programs. CPU is scarcer than memory here, and by default they spend much of it on garbage collection and
+/// on waking other threads.
+pub(crate) const GO_SETTINGS: [(&str, &str); 2] = [("GOGC", "300"), ("GOMAXPROCS", "1")];
+
 /// A process that can be started again with the same arguments.
 #[derive(Debug)]
 pub struct Daemon {
@@ -49,8 +53,7 @@ impl Daemon {
         let errors = log.try_clone().doing(|| format!("opening {}", self.log.display()))?;
         let child = Command::new(&self.program)
             .args(&self.args)
-            // Garbage collection takes a fifth of an API server's CPU time, and CPU is scarcer than memory here.
-            .env("GOGC", "300")
+            .envs(GO_SETTINGS)
             .stdin(Stdio::null())
             .stdout(log)
             .stderr(errors)

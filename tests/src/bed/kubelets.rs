@@ -16,7 +16,7 @@ use kube::Api;
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-use crate::bed::daemon::Daemon;
+use crate::bed::daemon::{Daemon, GO_SETTINGS};
 use crate::bed::{self, Bed, assets, tools, wait};
 use crate::error::{Doing as _, Error, Result};
 use crate::site::garage_image;
@@ -137,6 +137,7 @@ impl Kubelets {
         let mut child = Command::new(script("node"))
             .arg(number.to_string())
             .args([&self.home(node), &self.bed.logs, &self.bed.control_plane.kubeconfig])
+            .envs(GO_SETTINGS)
             .stdin(Stdio::null())
             .stdout(open()?)
             .stderr(open()?)

@@ -7,7 +7,9 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
+use crate::bed::daemon::GO_SETTINGS;
 use crate::bed::{Bed, assets, enter, other_checkout, pod_deletion, tested_program};
+use crate::cpu;
 use crate::error::{Doing as _, Error, Result};
 use crate::times::waiting;
 
@@ -108,8 +110,10 @@ impl Bed {
     /// Runs `kubectl holdfast …` with the plugin that was built with the operator, empty input and no terminal. A nonzero exit code
     /// is returned as part of the result.
     pub async fn plugin(&self, args: &[&str]) -> Result<CommandOutput> {
-        let output = self.plugin_command()?.args(args).stdin(Stdio::null()).kill_on_drop(true).output();
-        let output = waiting(output).await.doing(|| "running kubectl holdfast")?;
+        let mut command = self.plugin_command()?;
+        command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = command.kill_on_drop(true).spawn().doing(|| "starting kubectl holdfast")?;
+        let output = waiting(cpu::wait_with_output(child)).await.doing(|| "running kubectl holdfast")?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(CommandOutput { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) })
     }
@@ -204,6 +208,7 @@ impl Bed {
         let home = self.root.join("home");
         command
             .env("KUBECONFIG", &self.control_plane.kubeconfig)
+            .envs(GO_SETTINGS)
             // Ignore the user's own caches and plugins.
             .env("HOME", &home)
             .env_remove("XDG_CACHE_HOME")
@@ -262,7 +267,7 @@ pub(super) async fn run(
         // If the command exits before it has read its input, its own error is reported.
         let _ = pipe.write_all(input.as_bytes()).await;
     }
-    let output = child.wait_with_output().await.doing(|| format!("running {name}"))?;
+    let output = cpu::wait_with_output(child).await.doing(|| format!("running {name}"))?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.success() {
         return Ok((stdout, String::from_utf8_lossy(&output.stderr).into_owned()));

@@ -9,7 +9,6 @@ use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::population::{Population, Reading};
 use holdfast_tests::site::{Member, Pool, Site, condition};
 use holdfast_tests::times::{let_pass, sleep};
-use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -163,8 +162,7 @@ impl Watched {
             if phase == "Completed" {
                 return Ok(seen);
             }
-            eventually("the leader is killed", async || Ok(bed.signal_leader(Signal::SIGKILL).await?))
-                .await?;
+            eventually("the leader is killed", async || Ok(bed.replace_leader().await?)).await?;
             println!(
                 "{}: killed the operator at {}",
                 jiff::Timestamp::now(),
@@ -264,17 +262,7 @@ impl Admin {
     pub async fn erase(&self, member: &str, node: &str, paths: &[String]) -> Result<()> {
         self.run(&format!("hold {member}"), 0).await?;
         // On a busy machine, a missed write may have ended the proof.
-        eventually("the member is out of service", async || {
-            let object = self.site.get(&self.bed.client).await?.data;
-            if condition(&object, "FullyReplicated")["reason"] == "NotVerified"
-                && condition(&object, "NodeLocalOutOfService")["reason"] == "WaitingForProof"
-            {
-                self.prove().await?;
-            }
-            let hold = condition(&object, "NodeLocalOutOfService");
-            if hold["status"] == "True" { Ok(()) } else { Err(hold.to_string().into()) }
-        })
-        .await?;
+        self.await_hold_proving_again().await?;
         Ok(paths.iter().try_for_each(|path| self.bed.disks.wipe(node, path))?)
     }
 

@@ -104,7 +104,7 @@ impl Clients {
         .await?;
         let mut load = Load::new(Arc::new(store.at(address).through_service(address)?));
         // These objects have no blocks, which other tests count.
-        load.run(Pace { object_size: 1_000, pause: Duration::from_millis(500), writers: 1 });
+        load.run(Pace { object_size: 1_000, pause: Duration::from_secs(1), writers: 1 });
         Ok(Self { address, load, _route: route })
     }
 
