@@ -15,7 +15,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
   # Verify redundancy without Kubernetes
   garage-holdfast verify --nodes 10.0.0.1,10.0.0.2,10.0.0.3")]
-pub struct Cli {
+pub(crate) struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
@@ -23,7 +23,7 @@ pub struct Cli {
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Run the operator. Every replica serves the webhooks, and the leader reconciles.
     #[command(after_help = "Examples:
   # The Helm chart normally runs this command
@@ -62,7 +62,7 @@ pub enum Command {
 
 /// Where the serving certificate comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum CertsSource {
+pub(crate) enum CertsSource {
     /// The operator keeps a CA in a Secret, rotates it and injects its bundle.
     SelfSigned,
     /// `tls.crt` and `tls.key` in a directory that another tool, such as cert-manager, renews.
@@ -71,7 +71,7 @@ pub enum CertsSource {
 
 /// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// One JSON object per line.
     Json,
     /// Human-readable text.
@@ -80,7 +80,7 @@ pub enum LogFormat {
 
 /// Flags of `serve`.
 #[derive(Debug, Args)]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// Listen address of the webhooks (TLS).
     #[arg(long, env = "HOLDFAST_WEBHOOK_LISTEN", default_value = "[::]:8443")]
     pub webhook_listen: SocketAddr,
@@ -158,7 +158,7 @@ pub struct ServeArgs {
 /// Flags of `crds`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct CrdsArgs {
+pub(crate) struct CrdsArgs {
     /// Something else than printing them.
     #[command(subcommand)]
     pub command: Option<CrdsCommand>,
@@ -171,7 +171,7 @@ pub struct CrdsArgs {
 
 /// Subcommands of `crds`.
 #[derive(Debug, Subcommand)]
-pub enum CrdsCommand {
+pub(crate) enum CrdsCommand {
     /// Add this operator's fields to the CRDs of another operator, and print the result.
     #[command(after_help = "Examples:
   kubectl get crd garageclusters.garage.rajsingh.info -o yaml | garage-holdfast crds merge | kubectl replace -f -")]

@@ -3,7 +3,7 @@
 const USUAL: &str = "cluster.local";
 
 /// The domain that was given, or else the one that the kubelet has given to this Pod.
-pub fn choose(given: Option<&str>, namespace: &str) -> String {
+pub(crate) fn choose(given: Option<&str>, namespace: &str) -> String {
     // Outside of a Pod, the file names no such domain, or does not exist.
     let resolver = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     match (given.filter(|domain| !domain.is_empty()), of_resolver(&resolver, namespace)) {

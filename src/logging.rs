@@ -15,7 +15,7 @@ use crate::traces::{SPANS, Traces};
 ///
 /// Spans are for a collector and never in the log. Without one their targets are off for the whole process, whatever
 /// the log's filter says: no span is ever made.
-pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result<(), String> {
+pub(crate) fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result<(), String> {
     check(filter)?;
     let mut filter = EnvFilter::builder().parse(filter).map_err(|e| {
         format!("--log {filter:?} is not a log filter ({e}); use a value such as info, or info,holdfast_reconciler=debug")

@@ -28,7 +28,7 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the endpoints read.
-pub struct Observable {
+pub(crate) struct Observable {
     /// Every metric.
     pub registry: Registry,
     /// Why this replica is not ready to serve webhooks; `None` when it is.
@@ -36,7 +36,7 @@ pub struct Observable {
 }
 
 /// Serves until `shutdown`.
-pub async fn serve(
+pub(crate) async fn serve(
     listen: SocketAddr,
     observable: Observable,
     shutdown: CancellationToken,

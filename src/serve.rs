@@ -38,7 +38,7 @@ const SAVING: Duration = Duration::from_secs(30);
 const SHUTDOWN: Duration = Duration::from_secs(25);
 
 /// Runs until a signal (success) or until a part ends (failure).
-pub fn main(args: Box<ServeArgs>) -> ExitCode {
+pub(crate) fn main(args: Box<ServeArgs>) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().worker_threads(2).build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(format!("the runtime could not be started: {error}")),

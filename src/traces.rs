@@ -27,7 +27,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::registry::LookupSpan;
 
 /// The targets of every span of ours.
-pub const SPANS: [&str; 2] = [holdfast_webhook::SPANS, holdfast_reconciler::SPANS];
+pub(crate) const SPANS: [&str; 2] = [holdfast_webhook::SPANS, holdfast_reconciler::SPANS];
 
 /// How long the collector may take for one batch. Until then the next ones wait in the queue.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -35,13 +35,13 @@ const DEADLINE: Duration = Duration::from_secs(5);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The Pod that the spans are attributed to.
-pub struct Pod<'a> {
+pub(crate) struct Pod<'a> {
     pub name: &'a str,
     pub namespace: &'a str,
 }
 
 /// A running exporter.
-pub struct Traces {
+pub(crate) struct Traces {
     provider: SdkTracerProvider,
     endpoint: String,
 }
@@ -52,7 +52,7 @@ impl Traces {
     ///
     /// # Errors
     /// If the URL is invalid. The message shows the expected form.
-    pub fn start(endpoint: &str, pod: &Pod<'_>, runtime: &Handle) -> Result<Option<Self>, String> {
+    pub(crate) fn start(endpoint: &str, pod: &Pod<'_>, runtime: &Handle) -> Result<Option<Self>, String> {
         let endpoint = endpoint.trim();
         if endpoint.is_empty() {
             return Ok(None);
@@ -95,12 +95,12 @@ impl Traces {
     }
 
     /// Where spans go, for the log.
-    pub fn endpoint(&self) -> &str {
+    pub(crate) fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
     /// What the subscriber needs: our spans, and nothing else of this process.
-    pub fn layer<S>(&self) -> impl Layer<S> + use<S>
+    pub(crate) fn layer<S>(&self) -> impl Layer<S> + use<S>
     where
         S: Subscriber + for<'a> LookupSpan<'a>,
     {
@@ -116,7 +116,7 @@ impl Traces {
     }
 
     /// Flushes the remaining spans, with a short timeout. The runtime must still be running.
-    pub fn finish(&self) {
+    pub(crate) fn finish(&self) {
         if self.provider.shutdown_with_timeout(FLUSH_TIMEOUT).is_err() {
             tracing::info!(endpoint = self.endpoint, "the last spans were not exported");
         }

@@ -15,7 +15,7 @@ const BACKDATED_SECONDS: i64 = 365 * 86_400;
 
 /// A CA: certificate and key.
 #[derive(Clone)]
-pub struct Authority {
+pub(crate) struct Authority {
     /// Certificate, PEM.
     pub cert_pem: String,
     key_pem: String,
@@ -31,7 +31,7 @@ impl std::fmt::Debug for Authority {
 
 /// A serving certificate with its key.
 #[derive(Clone)]
-pub struct Leaf {
+pub(crate) struct Leaf {
     /// Certificate, PEM.
     pub cert_pem: String,
     /// Key, PEM (PKCS #8). Never logged.
@@ -52,7 +52,7 @@ fn add(t: Timestamp, seconds: i64) -> Timestamp {
 
 impl Authority {
     /// Generates a CA that is valid for `lifetime_seconds` from `now`.
-    pub fn generate(now: Timestamp, lifetime_seconds: i64) -> Result<Self, Error> {
+    pub(crate) fn generate(now: Timestamp, lifetime_seconds: i64) -> Result<Self, Error> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
         // A unique name, so that a chain never matches the wrong CA in a bundle.
@@ -69,7 +69,7 @@ impl Authority {
     }
 
     /// Parses a stored CA. `place` names the Secret keys for the error message.
-    pub fn parse(cert_pem: &str, key_pem: &str, place: &str) -> Result<Self, Error> {
+    pub(crate) fn parse(cert_pem: &str, key_pem: &str, place: &str) -> Result<Self, Error> {
         let malformed = |what: &str| Error::Malformed { place: place.to_owned(), what: what.to_owned() };
         let not_after = not_after(cert_pem)
             .ok_or_else(|| malformed("the certificate is not valid PEM of one X.509 certificate"))?;
@@ -81,7 +81,7 @@ impl Authority {
     }
 
     /// The key, to be stored in the Secret and nowhere else.
-    pub fn key_pem(&self) -> &str {
+    pub(crate) fn key_pem(&self) -> &str {
         &self.key_pem
     }
 
@@ -91,7 +91,12 @@ impl Authority {
     }
 
     /// Issues a serving certificate for these DNS names. It never outlives its CA.
-    pub fn issue(&self, dns_names: &[String], now: Timestamp, lifetime_seconds: i64) -> Result<Leaf, Error> {
+    pub(crate) fn issue(
+        &self,
+        dns_names: &[String],
+        now: Timestamp,
+        lifetime_seconds: i64,
+    ) -> Result<Leaf, Error> {
         let issuer = Issuer::from_ca_cert_pem(&self.cert_pem, KeyPair::from_pem(&self.key_pem)?)?;
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(dns_names.to_vec())?;
@@ -115,7 +120,7 @@ impl Authority {
 }
 
 /// End of validity of the first certificate in `pem`.
-pub fn not_after(pem: &str) -> Option<Timestamp> {
+pub(crate) fn not_after(pem: &str) -> Option<Timestamp> {
     let (_, pem) = x509_parser::pem::parse_x509_pem(pem.as_bytes()).ok()?;
     let cert = pem.parse_x509().ok()?;
     Timestamp::from_second(cert.validity().not_after.timestamp()).ok()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::Error;
 
 /// Deadline of one call.
-pub const CALL_DEADLINE: Duration = Duration::from_secs(5);
+pub(crate) const CALL_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Bounds a call and names it in the error.
 pub(crate) async fn deadline<T>(

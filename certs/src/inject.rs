@@ -35,7 +35,7 @@ use crate::deadline::{CALL_DEADLINE, deadline};
 const CRD_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Field manager of these two fields.
-pub const FIELD_MANAGER: &str = "garage-holdfast-certs";
+pub(crate) const FIELD_MANAGER: &str = "garage-holdfast-certs";
 
 /// The objects that receive the bundle. One that this installation does not manage is `None`.
 #[derive(Debug, Clone, Default)]
@@ -50,7 +50,7 @@ pub struct Places {
 
 /// The bundle that an object must have.
 #[derive(Debug, Clone, Copy)]
-pub enum Wanted<'a> {
+pub(crate) enum Wanted<'a> {
     /// This bundle and no other.
     Exactly(&'a str),
     /// Any bundle that contains this certificate (PEM). Otherwise `bundle` is written.
@@ -82,7 +82,7 @@ impl Wanted<'_> {
 
 /// The state of the objects before any write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Found {
+pub(crate) struct Found {
     /// An object had a different bundle, and was patched.
     pub differed: bool,
     /// An object does not exist.
@@ -90,7 +90,7 @@ pub struct Found {
 }
 
 /// The patch for a webhook configuration whose bundles are not all as wanted; `None` when they are.
-pub fn webhook_patch(current: &ValidatingWebhookConfiguration, wanted: Wanted<'_>) -> Option<Value> {
+pub(crate) fn webhook_patch(current: &ValidatingWebhookConfiguration, wanted: Wanted<'_>) -> Option<Value> {
     let webhooks = current.webhooks.as_deref().unwrap_or_default();
     if webhooks.iter().all(|w| wanted.is_in(w.client_config.ca_bundle.as_ref())) {
         return None;
@@ -108,7 +108,7 @@ pub fn webhook_patch(current: &ValidatingWebhookConfiguration, wanted: Wanted<'_
 
 /// The patch for a CRD whose conversion bundle is not as wanted; `None` when it is, or when the CRD does not convert by
 /// this Service.
-pub fn crd_patch(
+pub(crate) fn crd_patch(
     current: &CustomResourceDefinition,
     (namespace, name): (&str, &str),
     wanted: Wanted<'_>,
@@ -127,7 +127,7 @@ pub fn crd_patch(
 }
 
 /// Whether a CA bundle is configured for this webhook.
-pub async fn has_bundle(client: &Client, places: &Places) -> Result<bool, Error> {
+pub(crate) async fn has_bundle(client: &Client, places: &Places) -> Result<bool, Error> {
     let Some(name) = &places.webhook_configuration else { return Ok(false) };
     let api: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
     let what = "reading the ValidatingWebhookConfiguration";
@@ -160,7 +160,7 @@ async fn conversion_of(client: &Client, name: &str) -> kube::Result<Option<Custo
 }
 
 /// Injects the wanted bundle into both objects, and returns their previous state.
-pub async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Result<Found, Error> {
+pub(crate) async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Result<Found, Error> {
     let mut found = Found::default();
     if let Some(name) = &places.webhook_configuration {
         let api: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());

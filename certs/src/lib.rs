@@ -8,14 +8,14 @@
 //! Order of a rotation: publish old and new together, read both bundles back, switch the leaves, retire the old one
 //! after its last leaf expired.
 
-pub mod authority;
+pub(crate) mod authority;
 mod deadline;
 pub mod inject;
 pub mod manage;
 #[cfg(test)]
 mod model;
 pub mod phase;
-pub mod serving;
+pub(crate) mod serving;
 pub mod state;
 mod watch;
 

@@ -17,7 +17,7 @@ use kube::{Api, Client};
 
 use crate::Error;
 use crate::authority::Leaf;
-pub use crate::deadline::CALL_DEADLINE;
+pub(crate) use crate::deadline::CALL_DEADLINE;
 use crate::deadline::deadline;
 use crate::inject::{self, Found, Places, Wanted};
 use crate::phase::{Policy, RotationStep, decide};

@@ -47,7 +47,7 @@ impl Policy {
 
 /// The stored facts that a rotation depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// The expiry of the issuing CA.
     pub current_not_after: Timestamp,
     /// Since when a next CA is published beside it, if one is.
@@ -74,7 +74,7 @@ pub enum RotationStep {
 }
 
 /// Decides (K2, K3). One thing at a time: a next CA is not published while a previous one is still there.
-pub fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> RotationStep {
+pub(crate) fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> RotationStep {
     let since = |t: Timestamp| now.as_second() - t.as_second();
     let left = -since(facts.current_not_after);
     if facts.next_published_at.is_some() {

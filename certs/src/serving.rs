@@ -14,10 +14,10 @@ use rustls::sign::CertifiedKey;
 use crate::Error;
 
 /// Empty until the first certificate is there.
-pub type Slot = Arc<ArcSwapOption<CertifiedKey>>;
+pub(crate) type Slot = Arc<ArcSwapOption<CertifiedKey>>;
 
 /// Builds what rustls serves from PEM text; checks that the key fits the certificate.
-pub fn certified_key(cert_pem: &str, key_pem: &str, place: &str) -> Result<CertifiedKey, Error> {
+pub(crate) fn certified_key(cert_pem: &str, key_pem: &str, place: &str) -> Result<CertifiedKey, Error> {
     let malformed = |what: &str| Error::Malformed { place: place.to_owned(), what: what.to_owned() };
     let chain: Vec<_> = CertificateDer::pem_slice_iter(cert_pem.as_bytes())
         .collect::<Result<_, _>>()
@@ -36,7 +36,7 @@ pub fn certified_key(cert_pem: &str, key_pem: &str, place: &str) -> Result<Certi
 
 /// Reads `tls.crt` and `tls.key` from a folder (a mounted Secret of cert-manager).
 /// Returns what to serve, when it ends, and the text of the certificate (to see a change).
-pub async fn read_files(dir: &Path) -> Result<(CertifiedKey, Timestamp, String), Error> {
+pub(crate) async fn read_files(dir: &Path) -> Result<(CertifiedKey, Timestamp, String), Error> {
     let read = async |name: &str| {
         let path = dir.join(name);
         tokio::fs::read_to_string(&path)

@@ -14,11 +14,11 @@ use crate::authority::Authority;
 use crate::phase::{Facts, Policy, RotationStep};
 
 /// Any new value on the Secret asks for one rotation.
-pub const ROTATE_ANNOTATION: &str = holdfast_crds::names::annotation::authority::ROTATE_WEBHOOK_CA;
+pub(crate) const ROTATE_ANNOTATION: &str = holdfast_crds::names::annotation::authority::ROTATE_WEBHOOK_CA;
 
 /// What the Secret holds.
 #[derive(Debug, Clone)]
-pub struct State {
+pub(crate) struct State {
     /// The CA that issues.
     pub current: Authority,
     /// The CA that will issue next, and since when it is published.
@@ -52,7 +52,7 @@ fn time(data: &Data, key: &str) -> Result<Timestamp, Error> {
 
 impl State {
     /// With a first CA.
-    pub fn create(now: Timestamp, policy: &Policy) -> Result<Self, Error> {
+    pub(crate) fn create(now: Timestamp, policy: &Policy) -> Result<Self, Error> {
         Ok(Self {
             current: Authority::generate(now, policy.ca_lifetime)?,
             next: None,
@@ -62,7 +62,7 @@ impl State {
     }
 
     /// Reads the Secret's data. A half-written rotation is an error, never a silent new CA.
-    pub fn from_data(data: &Data) -> Result<Self, Error> {
+    pub(crate) fn from_data(data: &Data) -> Result<Self, Error> {
         let pair = |cert: &str, key: &str| -> Result<Option<Authority>, Error> {
             match (text(data, cert)?, text(data, key)?) {
                 (None, None) => Ok(None),
@@ -86,7 +86,7 @@ impl State {
     }
 
     /// The Secret's data.
-    pub fn to_data(&self) -> Data {
+    pub(crate) fn to_data(&self) -> Data {
         let mut data = Data::new();
         let mut put =
             |key: &str, value: &str| data.insert(key.to_owned(), ByteString(value.as_bytes().to_vec()));
@@ -108,7 +108,7 @@ impl State {
     }
 
     /// Every CA that a leaf in use may come from, as one PEM bundle.
-    pub fn bundle(&self) -> String {
+    pub(crate) fn bundle(&self) -> String {
         let mut bundle = self.current.cert_pem.clone();
         for cert in self.next.iter().map(|(a, _)| &a.cert_pem).chain(self.previous.iter().map(|(c, _)| c)) {
             bundle.push_str(cert);
@@ -117,7 +117,7 @@ impl State {
     }
 
     /// The input of [`crate::phase::decide`].
-    pub fn facts(&self, requested: Option<&str>, carried_since: Option<Timestamp>) -> Facts {
+    pub(crate) fn facts(&self, requested: Option<&str>, carried_since: Option<Timestamp>) -> Facts {
         Facts {
             current_not_after: self.current.not_after,
             next_published_at: self.next.as_ref().map(|(_, t)| *t),
@@ -128,7 +128,7 @@ impl State {
     }
 
     /// The state after a step.
-    pub fn after(
+    pub(crate) fn after(
         mut self,
         step: RotationStep,
         requested: Option<&str>,

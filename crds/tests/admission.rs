@@ -6,7 +6,7 @@ use holdfast_crds::resources::convert::Version;
 use holdfast_crds::validate::{MAX_MESSAGE, Rule};
 
 #[path = "../../tests/src/admission_cases.rs"]
-#[allow(dead_code, reason = "the other half talks to an API server")]
+#[allow(dead_code, unreachable_pub, reason = "the other half talks to an API server")]
 mod admission_cases;
 
 #[path = "../../tests/suites/admission/verdict.rs"]

@@ -63,11 +63,10 @@ pub mod observe;
 pub mod operations;
 pub mod site;
 pub mod site_objects;
-pub mod site_plan;
+pub(crate) mod site_plan;
 pub mod site_requests;
 pub mod status;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
 
-pub use backend::{awaits_new_templates, empty_claim};
 pub use controller_runtime::spans::SPANS;

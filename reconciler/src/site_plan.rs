@@ -12,7 +12,6 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
 use crate::act::{Action, Kind};
-pub use crate::backend::keep;
 use crate::backend::{self, Declared, Members, restart};
 use crate::observe::KubernetesView;
 use crate::operations::rollout;
@@ -33,7 +32,7 @@ use crate::site::{Input, Settings, SitePlan};
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
 /// members for it.
-pub fn secrets_to_read(
+pub(crate) fn secrets_to_read(
     cluster: &GarageCluster,
     settings: &Settings,
     have: &BTreeMap<String, Arc<Secret>>,
@@ -53,7 +52,7 @@ pub fn secrets_to_read(
 }
 
 /// Plans one reconcile of a site's members.
-pub fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
+pub(crate) fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
     let kubernetes = &input.observation.kubernetes;
     let cluster = spec::ClusterView::new(&kubernetes.cluster);
     if !input.settings.manage

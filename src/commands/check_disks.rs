@@ -32,7 +32,7 @@ const PEERS_ASIDE: &str = "peer_list.before-move";
 
 /// Flags of `check-disks`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Garage's metadata directory.
     metadata_dir: PathBuf,
     /// Its data directories.
@@ -59,7 +59,7 @@ pub struct Args {
 }
 
 /// A refusal keeps Garage from starting.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     let report = check(args, Time::new(Timestamp::now()));
     match (&report.refusal, &report.incomplete) {
         (Some(why), _) => eprintln!("Garage does not start: {why}"),

@@ -18,7 +18,7 @@ const ENGINES: [(&str, &[&str]); 3] =
 
 /// Flags of `choose-engine`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Garage's metadata directory.
     metadata_dir: PathBuf,
     /// The garage.toml with the engine for an empty directory.
@@ -31,7 +31,7 @@ pub struct Args {
 }
 
 /// Writes garage.toml with the engine whose database is on the disk. The termination message tells the operator which that is.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     match run(args) {
         Ok(engine) => {
             println!("{SETTING} is {engine}");

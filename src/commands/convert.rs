@@ -12,7 +12,7 @@ use holdfast_crds::text::encoding::decode;
 
 /// The version to convert to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Target {
+pub(crate) enum Target {
     /// The deprecated version with one flat tier.
     #[value(name = "v1beta1")]
     V1beta1,
@@ -27,7 +27,7 @@ pub enum Target {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   garage-holdfast convert -f old.yaml --to v1beta2 > new.yaml")]
-pub struct Args {
+pub(crate) struct Args {
     /// File to read; `-` is standard input.
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
@@ -37,7 +37,7 @@ pub struct Args {
 }
 
 /// Converts and prints. 0: done, 1: a document cannot be converted, 2: a file cannot be read or the output not written.
-pub fn run(args: &Args) -> ExitCode {
+pub(crate) fn run(args: &Args) -> ExitCode {
     let to = match args.to {
         Target::V1beta1 => Version::V1beta1,
         Target::V1beta2 => Version::V1beta2,
@@ -84,7 +84,7 @@ pub fn run(args: &Args) -> ExitCode {
 }
 
 /// Reads a file; `-` is standard input.
-pub fn read_file(file: &Path) -> std::io::Result<String> {
+pub(crate) fn read_file(file: &Path) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     if file == Path::new("-") {
         std::io::stdin().read_to_end(&mut bytes)?;

@@ -13,7 +13,7 @@ use crate::cli::{CrdsArgs, CrdsCommand};
 use crate::fail;
 
 /// Prints them, or those of another operator with our fields, as a YAML stream.
-pub fn main(args: &CrdsArgs) -> ExitCode {
+pub(crate) fn main(args: &CrdsArgs) -> ExitCode {
     if let Some(CrdsCommand::Merge { file }) = &args.command {
         return match merged(file) {
             Ok(text) => print(&text),

@@ -11,14 +11,14 @@ use holdfast_reconciler::operations::replace_disk::helper_pod::task::Task;
 
 /// Flags of `disk-task`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The task, as JSON.
     #[arg(value_parser = |text: &str| serde_json::from_str::<Task>(text))]
     task: Task,
 }
 
 /// The plugin reads the result from the termination message, for which it needs no access to logs.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     let mut lines = Vec::new();
     let result = crate::disks::run(&args.task, Timestamp::now(), &mut lines);
     lines.extend(result.as_ref().err().map(ToString::to_string));

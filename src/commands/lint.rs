@@ -13,7 +13,7 @@ use super::live::Cluster;
 
 /// How the report is written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub(crate) enum Output {
     /// One line per finding.
     #[default]
     Text,
@@ -41,7 +41,7 @@ Examples:
   garage-holdfast lint manifests/
   helm template site ./chart | garage-holdfast lint --fail-on-blockers -
   kustomize build . | garage-holdfast lint --context production -")]
-pub struct Args {
+pub(crate) struct Args {
     /// Files or directories; `-` is standard input.
     #[arg(value_name = "FILE|DIR|-", required = true)]
     pub paths: Vec<PathBuf>,
@@ -57,7 +57,7 @@ pub struct Args {
 }
 
 /// Validates with or without a live cluster, depending on the arguments.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     match &args.context {
         None => run(args, &Offline),
         Some(context) => match Cluster::connect(context) {

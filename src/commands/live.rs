@@ -17,7 +17,7 @@ use kube::{Api, Client, Config, Resource};
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Reads from the cluster of one kubeconfig context.
-pub struct Cluster {
+pub(crate) struct Cluster {
     runtime: tokio::runtime::Runtime,
     client: Client,
     /// The context's namespace, for objects that specify none.
@@ -26,7 +26,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Prepares the client; the error says what is wrong with the context.
-    pub fn connect(context: &str) -> Result<Self, String> {
+    pub(crate) fn connect(context: &str) -> Result<Self, String> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -1,11 +1,11 @@
 //! Subcommands that run once and exit.
 
-pub mod check_disks;
-pub mod choose_engine;
-pub mod convert;
-pub mod crds;
-pub mod disk_task;
-pub mod lint;
-pub mod live;
-pub mod postpone;
-pub mod switch_layout;
+pub(crate) mod check_disks;
+pub(crate) mod choose_engine;
+pub(crate) mod convert;
+pub(crate) mod crds;
+pub(crate) mod disk_task;
+pub(crate) mod lint;
+pub(crate) mod live;
+pub(crate) mod postpone;
+pub(crate) mod switch_layout;

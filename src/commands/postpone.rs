@@ -17,7 +17,7 @@ pub(super) const TERMINATION_LOG: &str = "/dev/termination-log";
 
 /// Flags of `postpone-lifecycle`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Garage's metadata directory.
     metadata_dir: PathBuf,
     /// Garage counts days in local time (`use_local_tz`).
@@ -26,7 +26,7 @@ pub struct Args {
 }
 
 /// Postpones Garage's lifecycle worker until the tables of a member that was down are synced.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     postpone(args, Path::new(TERMINATION_LOG))
 }
 

@@ -18,7 +18,7 @@ pub(super) const MARKER: &[u8] = b"G010lh";
 
 /// Flags of `switch-layout`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Garage's metadata directory.
     metadata_dir: PathBuf,
     /// The replication factor that Garage starts with.
@@ -44,7 +44,7 @@ struct Stored {
 }
 
 /// A failure keeps Garage from starting.
-pub fn main(args: &Args) -> ExitCode {
+pub(crate) fn main(args: &Args) -> ExitCode {
     match run(args) {
         Ok(summary) => {
             println!("{summary}");

@@ -10,7 +10,7 @@ use super::change::{NODE_KEY, create, databases, move_entry, names, require, req
 use super::read::{at, has, identity};
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::Aside;
 
-pub fn set_aside(files: &Aside) -> io::Result<()> {
+pub(crate) fn set_aside(files: &Aside) -> io::Result<()> {
     let metadata = Path::new(&files.metadata);
     let aside = metadata.join(&files.directory);
     require_stopped(metadata)?;
@@ -49,7 +49,7 @@ pub fn set_aside(files: &Aside) -> io::Result<()> {
         .try_for_each(|name| move_entry(name, metadata, &aside))
 }
 
-pub fn put_back(files: &Aside) -> io::Result<()> {
+pub(crate) fn put_back(files: &Aside) -> io::Result<()> {
     let metadata = Path::new(&files.metadata);
     let aside = metadata.join(&files.directory);
     if !has(&aside, NODE_KEY)? {

@@ -9,15 +9,15 @@ use nix::sys::statvfs::statvfs;
 use super::read::{at, is_open};
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::REFUSAL;
 
-pub const NODE_KEY: &str = "node_key";
+pub(crate) const NODE_KEY: &str = "node_key";
 
 /// Ends the task with this reason unless the condition holds.
-pub fn require(holds: bool, otherwise: impl std::fmt::Display) -> io::Result<()> {
+pub(crate) fn require(holds: bool, otherwise: impl std::fmt::Display) -> io::Result<()> {
     if holds { Ok(()) } else { Err(io::Error::other(format!("{REFUSAL}{otherwise}"))) }
 }
 
 /// The scheduler already keeps the Pod apart from Garage. So a lock that cannot be read, as in a damaged database, stops no repair.
-pub fn require_stopped(metadata: &Path) -> io::Result<()> {
+pub(crate) fn require_stopped(metadata: &Path) -> io::Result<()> {
     let is_running = is_open(metadata).unwrap_or_else(|error| {
         eprintln!("It is not known whether the database is open: {error}");
         false
@@ -26,7 +26,7 @@ pub fn require_stopped(metadata: &Path) -> io::Result<()> {
 }
 
 /// The names in a directory, sorted.
-pub fn names(directory: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn names(directory: &Path) -> io::Result<Vec<String>> {
     let entries = fs::read_dir(directory).map_err(|error| at(directory, &error))?;
     let names = entries.map(|entry| {
         entry?.file_name().into_string().map_err(|name| at(Path::new(&name), &"the name is not UTF-8"))
@@ -37,28 +37,28 @@ pub fn names(directory: &Path) -> io::Result<Vec<String>> {
 }
 
 /// The files and directories of the database, whatever engine made it.
-pub fn databases(metadata: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn databases(metadata: &Path) -> io::Result<Vec<String>> {
     Ok(names(metadata)?.into_iter().filter(|name| name.starts_with("db.")).collect())
 }
 
-pub fn create(directory: &Path) -> io::Result<()> {
+pub(crate) fn create(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory).map_err(|error| at(directory, &error))
 }
 
 /// Waits until a file, or the entries of a directory, are on the disk.
-pub fn sync(path: &Path) -> io::Result<()> {
+pub(crate) fn sync(path: &Path) -> io::Result<()> {
     File::open(path).and_then(|file| file.sync_all()).map_err(|error| at(path, &error))
 }
 
 /// Moves an entry to another directory, and waits until that is on the disk.
-pub fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from.join(name), to.join(name)).map_err(|error| at(&from.join(name), &error))?;
     sync(to)?;
     sync(from)
 }
 
 /// The available and the total size of a directory's file system, in KiB.
-pub fn space(directory: &Path) -> io::Result<(u128, u128)> {
+pub(crate) fn space(directory: &Path) -> io::Result<(u128, u128)> {
     let found = statvfs(directory).map_err(|error| at(directory, &error))?;
     let kib = |blocks| u128::from(blocks) * u128::from(found.fragment_size()) / 1024;
     Ok((kib(found.blocks_available()), kib(found.blocks())))

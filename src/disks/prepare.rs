@@ -19,7 +19,7 @@ const MARKER: &str = ".garage-volume-id";
 const SYSTEM: [&str; 8] = ["/", "/usr", "/var", "/var/lib", "/var/lib/kubelet", "/run", "/tmp", "/media"];
 
 /// The root directory of the Node is visible at `node`.
-pub fn run(step: &Step, node: &str, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
+pub(crate) fn run(step: &Step, node: &str, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
     match step {
         Step::RequireStopped(path) => require_stopped(path.as_ref()),
         Step::RequireIdentity(path) => require(

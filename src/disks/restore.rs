@@ -23,7 +23,7 @@ struct Snapshot {
     size: u64,
 }
 
-pub fn run(task: &Restore, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
+pub(crate) fn run(task: &Restore, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
     let metadata = Path::new(&task.metadata);
     // A Pod that was left waiting must not run when Garage next stops.
     require(

@@ -22,7 +22,7 @@ use crate::operands::{OfMember, OfRequest, OfSite};
 
   # Verify redundancy and wait for the result
   kubectl holdfast verify -n objects site-a --wait")]
-pub struct Cli {
+pub(crate) struct Cli {
     /// Where.
     #[command(flatten)]
     pub target: Target,
@@ -33,7 +33,7 @@ pub struct Cli {
 
 /// Which cluster and namespace.
 #[derive(Debug, Default, Args)]
-pub struct Target {
+pub(crate) struct Target {
     /// Namespace [default: the namespace of the kubeconfig context]
     #[arg(short = 'n', long, global = true)]
     pub namespace: Option<String>,
@@ -59,7 +59,7 @@ pub struct Target {
 
 impl Target {
     /// The flags of kubectl for the same impersonation, with their values.
-    pub fn impersonation(&self) -> impl Iterator<Item = (&'static str, &String)> {
+    pub(crate) fn impersonation(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let user = self.as_user.iter().map(|user| ("as", user));
         user.chain(self.as_group.iter().map(|group| ("as-group", group)))
             .chain(self.as_uid.iter().map(|uid| ("as-uid", uid)))
@@ -68,7 +68,7 @@ impl Target {
 
 /// How the operator is found, to check that it is running.
 #[derive(Debug, Default, Args)]
-pub struct Operator {
+pub(crate) struct Operator {
     /// The operator's Lease [default: found through the operator's Deployment]
     #[arg(long = "operator-lease", env = "HOLDFAST_OPERATOR_LEASE", value_name = "NAMESPACE/NAME")]
     pub lease: Option<crate::operator::LeaseName>,
@@ -76,7 +76,7 @@ pub struct Operator {
 
 /// `--wait` of a command that makes a request.
 #[derive(Debug, Args)]
-pub struct WaitFlags {
+pub(crate) struct WaitFlags {
     /// Wait for the outcome, with the output and the exit codes of `wait`
     #[arg(long, conflicts_with = "dry_run")]
     pub wait: bool,
@@ -90,7 +90,7 @@ pub struct WaitFlags {
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Show whether clients are served, whether the data is verified, what is running, and the next step
     #[command(after_help = "Examples:
   kubectl holdfast status -n objects site-a
@@ -438,7 +438,7 @@ pub enum Command {
 
 /// `-o`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub(crate) enum Output {
     /// One JSON array of sites
     Json,
     /// The same as YAML
@@ -447,7 +447,7 @@ pub enum Output {
 
 /// `status --view`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum View {
+pub(crate) enum View {
     /// One screen: the answers, the members and one next step
     Short,
     /// Every table and every condition
@@ -456,7 +456,7 @@ pub enum View {
 
 /// `wait --for`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-pub enum Goal {
+pub(crate) enum Goal {
     /// FullyReplicated is True, for the latest request
     #[default]
     Redundancy,

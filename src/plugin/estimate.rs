@@ -19,7 +19,7 @@ const RESTART_ON_EVIDENCE: i64 = 180;
 
 /// The two parts of a proof, in seconds.
 #[derive(Debug, Clone, Copy)]
-pub struct Proof {
+pub(crate) struct Proof {
     repairs: i64,
     quiet: i64,
     /// Only the queued checks of recent writes keep the timer. Garage does not report when they are due.
@@ -28,7 +28,7 @@ pub struct Proof {
 
 impl Proof {
     /// `last` is the duration of an earlier proof, which shows slow disks. A refill always waits for Garage's delayed checks.
-    pub fn of(site: &Site, last: Option<i64>, is_refill: bool) -> Self {
+    pub(crate) fn of(site: &Site, last: Option<i64>, is_refill: bool) -> Self {
         let (timings, status) = (Timings::default(), site.cluster.status.as_ref());
         let redundancy = status.and_then(|it| it.redundancy.as_ref());
         let counts = redundancy.iter().flat_map(|it| &it.databases).filter_map(|it| it.latest.as_ref());
@@ -63,12 +63,12 @@ impl Proof {
         }
     }
 
-    pub const fn whole(self) -> i64 {
+    pub(crate) const fn whole(self) -> i64 {
         self.repairs + self.quiet
     }
 
     /// What is left of the proof that runs, or else a whole one.
-    pub fn left(self, site: &Site, now: Time) -> i64 {
+    pub(crate) fn left(self, site: &Site, now: Time) -> i64 {
         let rest =
             |of: i64, since: Option<Time>| (of - since.map_or(0, |it| now.seconds_since(it))).clamp(0, of);
         let running = running_proof(site);
@@ -106,12 +106,12 @@ fn is_federated(site: &Site) -> bool {
 }
 
 /// In whole minutes.
-pub fn about(seconds: i64) -> String {
+pub(crate) fn about(seconds: i64) -> String {
     format!("about {}", span(((seconds + 59) / 60).max(1) * 60))
 }
 
 /// The line that `wait` shows. The message of `DisruptionAllowed` has its own time.
-pub fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
+pub(crate) fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
     match goal {
         _ if site.notices.iter().any(Notice::is_stale) => None,
         Goal::Redundancy => {

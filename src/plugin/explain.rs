@@ -7,7 +7,7 @@ use holdfast_crds::reports::explain::{Explanation, TABLE, Urgency, condition_mea
 use holdfast_terminal::style::{Cell, Style, columns};
 
 /// Explains a reason, every reason of a condition, or lists all.
-pub fn text(word: Option<&str>, style: Style) -> Result<String, String> {
+pub(crate) fn text(word: Option<&str>, style: Style) -> Result<String, String> {
     let Some(word) = word else { return Ok(list(TABLE, style)) };
     let found = find(word);
     let Some(first) = found.first().copied() else { return Err(unknown(word)) };

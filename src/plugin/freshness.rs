@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(400);
 const SLOW: Duration = Duration::from_secs(7);
 
 /// Checks sites, and remembers what it has seen of their operators.
-pub struct Checker<'a> {
+pub(crate) struct Checker<'a> {
     api: &'a Cluster,
     /// `--operator-lease`.
     named: Option<LeaseName>,
@@ -29,12 +29,12 @@ pub struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     /// Without a `named` Lease, it is found through the operator's Deployment.
-    pub fn new(api: &'a Cluster, named: Option<LeaseName>) -> Self {
+    pub(crate) fn new(api: &'a Cluster, named: Option<LeaseName>) -> Self {
         Self { api, named, deployments: None, leases: BTreeMap::new(), started: Instant::now() }
     }
 
     /// For `status`, which shows a site whatever can be read: a check that fails becomes a notice.
-    pub async fn annotate(&mut self, sites: &mut [Site]) {
+    pub(crate) async fn annotate(&mut self, sites: &mut [Site]) {
         let unchecked = |failure: Failure| Notice::new(Reason::NotChecked, unchecked(&failure));
         // Before the Lease, which takes seconds: Pods that change meanwhile would make a current status look outdated.
         for site in &mut *sites {
@@ -51,7 +51,7 @@ impl<'a> Checker<'a> {
     }
 
     /// A site that was read after its operator was checked. A check that cannot be made is a failure.
-    pub async fn site(&mut self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site(&mut self, name: &str) -> Result<Site, Failure> {
         Box::pin(self.site_or_advice(
             name,
             "Ask for the roles that 'Roles for users' in the manual lists for this command",
@@ -60,7 +60,7 @@ impl<'a> Checker<'a> {
     }
 
     /// The same for `wait`, which changes nothing and so can do without the check.
-    pub async fn site_to_wait_for(&mut self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site_to_wait_for(&mut self, name: &str) -> Result<Site, Failure> {
         Box::pin(
             self.site_or_advice(
                 name,

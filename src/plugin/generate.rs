@@ -9,10 +9,10 @@ use clap_complete::Shell;
 use crate::cli::Cli;
 
 /// What kubectl runs to complete `kubectl holdfast`: this program under another name.
-pub const COMPLETER: &str = "kubectl_complete-holdfast";
+pub(crate) const COMPLETER: &str = "kubectl_complete-holdfast";
 
 /// Completions for the last word, one per line, as kubectl expects them.
-pub fn proposals(words: &[String]) -> String {
+pub(crate) fn proposals(words: &[String]) -> String {
     let mut command = Cli::command();
     command.build();
     let (last, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
@@ -55,14 +55,14 @@ pub fn proposals(words: &[String]) -> String {
 }
 
 /// Completions of the binary by its own name.
-pub fn completions(shell: Shell) -> String {
+pub(crate) fn completions(shell: Shell) -> String {
     let mut out = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "kubectl-holdfast", &mut out);
     String::from_utf8_lossy(&out).into_owned()
 }
 
 /// Writes `kubectl-holdfast.1` and a page for each subcommand.
-pub fn man(directory: &Path) -> Result<(), String> {
+pub(crate) fn man(directory: &Path) -> Result<(), String> {
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(Cli::command().bin_name("kubectl-holdfast"), directory))
         .map_err(|error| format!("the man pages could not be written to {}: {error}", directory.display()))

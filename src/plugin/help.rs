@@ -19,7 +19,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 /// The command line with that help.
-pub fn command() -> clap::Command {
+pub(crate) fn command() -> clap::Command {
     // Building adds the command `help`.
     let mut built = Cli::command();
     built.build();

@@ -12,7 +12,7 @@ use holdfast_terminal::code;
 
 /// `[CLUSTER]`.
 #[derive(Debug, Args)]
-pub struct OfSite {
+pub(crate) struct OfSite {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
 }
@@ -20,7 +20,7 @@ pub struct OfSite {
 /// `[CLUSTER] MEMBER`.
 #[derive(Debug, Default, Args)]
 #[group(required = true, multiple = true)]
-pub struct OfMember {
+pub(crate) struct OfMember {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// Member (required): its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
@@ -30,7 +30,7 @@ pub struct OfMember {
 /// `[CLUSTER] REQUEST`.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
-pub struct OfRequest {
+pub(crate) struct OfRequest {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// The annotation (required), without its prefix
@@ -40,19 +40,19 @@ pub struct OfRequest {
 
 impl OfSite {
     /// The name of the site.
-    pub async fn site(&self, api: &Cluster) -> Result<String, Failure> {
+    pub(crate) async fn site(&self, api: &Cluster) -> Result<String, Failure> {
         site(api, self.cluster.as_deref()).await
     }
 }
 
 impl OfMember {
     /// As if both were given.
-    pub const fn new(cluster: String, member: String) -> Self {
+    pub(crate) const fn new(cluster: String, member: String) -> Self {
         Self { cluster: Some(cluster), member: Some(member) }
     }
 
     /// The name of the site. A single operand that names the site is a usage error.
-    pub async fn site(&self, api: &Cluster) -> Result<String, Failure> {
+    pub(crate) async fn site(&self, api: &Cluster) -> Result<String, Failure> {
         let site = site(api, self.member.as_ref().and(self.cluster.as_deref())).await?;
         if self.member.is_none() && self.member() == site {
             return Err(Failure::with(
@@ -67,19 +67,19 @@ impl OfMember {
     }
 
     /// The word that names the member.
-    pub fn member(&self) -> &str {
+    pub(crate) fn member(&self) -> &str {
         self.member.as_deref().or(self.cluster.as_deref()).unwrap_or_default()
     }
 }
 
 impl OfRequest {
     /// The name of the site.
-    pub async fn site(&self, api: &Cluster) -> Result<String, Failure> {
+    pub(crate) async fn site(&self, api: &Cluster) -> Result<String, Failure> {
         site(api, self.request.and(self.cluster.as_deref())).await
     }
 
     /// The request.
-    pub fn request(&self) -> Result<RequestKind, Failure> {
+    pub(crate) fn request(&self) -> Result<RequestKind, Failure> {
         self.request.or_else(|| withdraw::named(self.cluster.as_deref()?)).ok_or_else(|| {
             let known: Vec<&str> = RequestKind::all().map(|kind| withdraw::short(kind.key())).collect();
             Failure::with(code::USAGE, format!("name the request to withdraw: one of {}", known.join(", ")))
@@ -90,7 +90,7 @@ impl OfRequest {
 /// The name that was given, or else that of the only site of the namespace.
 ///
 /// A namespace without a site is a usage error too. A script could take "nothing to do" for success.
-pub async fn site(api: &Cluster, named: Option<&str>) -> Result<String, Failure> {
+pub(crate) async fn site(api: &Cluster, named: Option<&str>) -> Result<String, Failure> {
     match named {
         Some(name) => Ok(name.to_owned()),
         None => api.only_or(code::USAGE).await.map_err(|failure| match failure.code {

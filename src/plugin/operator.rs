@@ -21,7 +21,7 @@ const DEFAULT_LEASE: &str = "garage-holdfast";
 
 /// Where an operator's Lease is.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LeaseName {
+pub(crate) struct LeaseName {
     pub namespace: String,
     pub name: String,
 }
@@ -50,7 +50,7 @@ impl std::fmt::Display for LeaseName {
 }
 
 /// The Lease of the operator that watches a namespace, from the operator's Deployments. One that is scaled to zero comes last.
-pub fn locate(deployments: &[Deployment], namespace: &str) -> Result<LeaseName, Notice> {
+pub(crate) fn locate(deployments: &[Deployment], namespace: &str) -> Result<LeaseName, Notice> {
     let candidate = |deployment: &Deployment| {
         let spec = deployment.spec.as_ref()?;
         let mut containers = spec.template.spec.as_ref()?.containers.iter();
@@ -105,7 +105,7 @@ fn not_running(why: &str) -> Notice {
 
 /// What the reads of a Lease show so far.
 #[derive(Debug, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     /// A leader is running, and has had time to reconcile.
     Running,
     /// The Lease has to be read again.
@@ -116,7 +116,7 @@ pub enum State {
 
 /// The history of one Lease. Times are of this process's monotonic clock.
 #[derive(Debug, Default)]
-pub struct Renewals {
+pub(crate) struct Renewals {
     last: Option<Seen>,
 }
 
@@ -136,7 +136,13 @@ struct Seen {
 
 impl Renewals {
     /// Takes in a read of the Lease that began at `asked` and ended at `now`.
-    pub fn see(&mut self, name: &LeaseName, lease: Option<&Lease>, asked: Duration, now: Duration) -> State {
+    pub(crate) fn see(
+        &mut self,
+        name: &LeaseName,
+        lease: Option<&Lease>,
+        asked: Duration,
+        now: Duration,
+    ) -> State {
         let stopped = |what: &str| {
             let next = format!("Check its Pods with `kubectl -n {} get pods`", name.namespace);
             State::Absent(not_running(&format!("Lease {name} {what}. {next}")))
@@ -192,14 +198,14 @@ pub(crate) mod tests {
     use super::*;
 
     /// A Lease whose holder has led for this many seconds, by a clock that is decades off.
-    pub fn lease(holder: &str, led: i64) -> Value {
+    pub(crate) fn lease(holder: &str, led: i64) -> Value {
         let at = |second| format!("{:.6}", Timestamp::from_second(second).unwrap());
         json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {},
             "spec": {"holderIdentity": holder, "acquireTime": at(1000), "renewTime": at(1000 + led)}})
     }
 
     /// The operator's Deployment in a namespace.
-    pub fn deployment(namespace: &str, replicas: i32, args: &[&str]) -> Value {
+    pub(crate) fn deployment(namespace: &str, replicas: i32, args: &[&str]) -> Value {
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"namespace": namespace},
             "spec": {"replicas": replicas, "selector": {}, "template": {"spec": {"containers": [
                 {"name": "sidecar", "args": ["--lease=other"]}, {"name": "operator", "args": args}]}}}})

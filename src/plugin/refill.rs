@@ -10,14 +10,14 @@ use holdfast_terminal::nodes::Node;
 
 /// What one `wait` has seen of the members' resync.
 #[derive(Debug, Default)]
-pub struct Refill {
+pub(crate) struct Refill {
     pub progress: Progress,
     fetched: BTreeMap<NodeId, (String, Fetched)>,
 }
 
 impl Refill {
     /// Takes a status. The operator updates its counters once a minute, and says when it did.
-    pub fn observe(&mut self, status: &Redundancy, nodes: &[Node]) {
+    pub(crate) fn observe(&mut self, status: &Redundancy, nodes: &[Node]) {
         let Some(at) = status.progress_observed_at else { return };
         let mut samples = Vec::new();
         for node in status.nodes.iter().filter(|node| node.observed) {
@@ -45,7 +45,7 @@ impl Refill {
     }
 
     /// The final line, if a member fetched blocks during this wait. What it fetched before that is not known.
-    pub fn repaired(&self) -> Option<String> {
+    pub(crate) fn repaired(&self) -> Option<String> {
         let all = || self.fetched.values().map(|(name, fetched)| (name.as_str(), fetched.total));
         all().any(|(_, blocks)| blocks > 0).then(|| progress::repaired(all()) + "\n")
     }

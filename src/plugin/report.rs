@@ -28,7 +28,7 @@ use holdfast_terminal::nodes::{Member, Node};
 /// A GarageCluster with its GarageNodes.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Report {
+pub(crate) struct Report {
     /// Its namespace.
     pub namespace: String,
     /// Its name.
@@ -101,7 +101,7 @@ pub struct Report {
 /// The proof in short.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Proof {
+pub(crate) struct Proof {
     /// Its phase.
     pub phase: Phase,
     /// Whether the layout has storage nodes elsewhere.
@@ -132,7 +132,7 @@ pub struct Proof {
 /// A condition, and what the table of reasons says of it.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Condition {
+pub(crate) struct Condition {
     /// Its type.
     #[serde(rename = "type")]
     pub kind: String,
@@ -159,7 +159,7 @@ pub struct Condition {
 }
 
 /// The complete report of each site. `buckets` is in the same order, or empty.
-pub fn of_sites(sites: &[Site], buckets: &[Buckets]) -> Vec<Report> {
+pub(crate) fn of_sites(sites: &[Site], buckets: &[Buckets]) -> Vec<Report> {
     let of_site = |(index, site): (usize, &Site)| Report {
         buckets: buckets.get(index).cloned(),
         ..report(&site.cluster, &site.nodes).with(&site.notices).with_volumes(site)
@@ -168,7 +168,7 @@ pub fn of_sites(sites: &[Site], buckets: &[Buckets]) -> Vec<Report> {
 }
 
 /// Builds the report of one cluster; `nodes` may hold those of others.
-pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
+pub(crate) fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let status = cluster.status.clone().unwrap_or_default();
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
@@ -250,7 +250,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
 
 impl Report {
     /// Adds the kept volumes of its site.
-    pub fn with_volumes(mut self, site: &Site) -> Self {
+    pub(crate) fn with_volumes(mut self, site: &Site) -> Self {
         match &site.volumes {
             Ok(volumes) => self.kept_volumes = kept::of_site(site, volumes),
             Err(why) => self.kept_volumes_error = Some(why.clone()),
@@ -287,7 +287,7 @@ impl Report {
 
     /// Adds notices, and withdraws what they contradict: a permission from a stale status, and the advice to wait or to run a proof
     /// while a machine is down.
-    pub fn with(mut self, notices: &[Notice]) -> Self {
+    pub(crate) fn with(mut self, notices: &[Notice]) -> Self {
         let is_stale = notices.iter().any(Notice::is_stale);
         let is_down = notices.iter().any(|notice| notice.reason == Reason::NodeDown);
         if let Some(maintenance) = self.service.as_mut().filter(|_| is_stale) {
@@ -412,11 +412,11 @@ pub(crate) mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    pub use crate::fixtures::{cluster, id, member, service};
+    pub(crate) use crate::fixtures::{cluster, id, member, service};
     use holdfast_terminal::nodes::State;
 
     /// A proof in its blocks round: the first node is done, the second is running, and the third is deferred.
-    pub fn proving() -> Value {
+    pub(crate) fn proving() -> Value {
         json!({
             "phase": "Running", "layoutVersion": 4, "buildInfo": {"version": "v2.5.0"},
             "conditions": [

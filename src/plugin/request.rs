@@ -2,14 +2,14 @@
 
 use std::io::IsTerminal as _;
 
-pub use holdfast_reconciler::site_requests::request::*;
+pub(crate) use holdfast_reconciler::site_requests::request::*;
 
 use crate::Failure;
 use holdfast_terminal::code;
 
 /// What a command does with its plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// It stores nothing.
     DryRun,
     /// It makes the request, and names the next step.
@@ -20,7 +20,7 @@ pub enum Mode {
 
 impl Mode {
     /// From `--dry-run` and `--wait`.
-    pub const fn of(dry_run: bool, wait: bool) -> Self {
+    pub(crate) const fn of(dry_run: bool, wait: bool) -> Self {
         match (dry_run, wait) {
             (true, _) => Self::DryRun,
             (false, false) => Self::Write,
@@ -33,19 +33,19 @@ impl Mode {
 ///
 /// Warnings quote the status, which the operator may change at any time. A new one therefore stops only a request that the user
 /// confirmed without it.
-pub fn added_warnings(shown: &Plan, mut current: Plan, was_confirmed: bool) -> Option<Vec<String>> {
+pub(crate) fn added_warnings(shown: &Plan, mut current: Plan, was_confirmed: bool) -> Option<Vec<String>> {
     let mut added = std::mem::replace(&mut current.warnings, shown.warnings.clone());
     added.retain(|warning| !shown.warnings.contains(warning));
     (current == *shown && (added.is_empty() || !was_confirmed)).then_some(added)
 }
 
 /// Asks on a terminal; without one the answer is no.
-pub fn confirm(plan: &Plan) -> Result<(), Failure> {
+pub(crate) fn confirm(plan: &Plan) -> Result<(), Failure> {
     ask(&format!("{}.\n{}", plan.means, plan.cost))
 }
 
 /// Says what is at stake and asks whether to continue.
-pub fn ask(stake: &str) -> Result<(), Failure> {
+pub(crate) fn ask(stake: &str) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::with(
             code::ACT,

@@ -19,7 +19,7 @@ use holdfast_terminal::nodes::{node_table, or_dash};
 use holdfast_terminal::style::{Cell, Style, columns, span};
 
 /// The text of `status`: the details of a single site, or one line for each of several.
-pub fn show(
+pub(crate) fn show(
     sites: &[Site],
     buckets: &[holdfast_terminal::buckets::Buckets],
     output: Option<Output>,
@@ -44,7 +44,7 @@ pub fn show(
 }
 
 /// One line per site.
-pub fn summary(reports: &[Report], style: Style) -> String {
+pub(crate) fn summary(reports: &[Report], style: Style) -> String {
     let mut rows = vec![
         ["NAMESPACE", "NAME", "PHASE", "REPLICATED", "REASON", "VERIFIED", "SERVICE"]
             .map(Cell::from)
@@ -89,7 +89,7 @@ fn maintenance_cell(r: &Report) -> Cell {
 }
 
 /// Everything about one site.
-pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
+pub(crate) fn details(r: &Report, style: Style, now: Timestamp) -> String {
     let ago = |t: holdfast_crds::reports::status::Time| span(now.as_second() - t.as_second());
     let mut out = notices(r, style);
     let mut head = style.heading(&format!("{}/{}", r.namespace, r.name));
@@ -200,7 +200,7 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
 }
 
 /// The state of a gateway, in its colour.
-pub fn gateway_state(state: State) -> Cell {
+pub(crate) fn gateway_state(state: State) -> Cell {
     let urgency = match state {
         State::Serving => Urgency::Good,
         State::Behind | State::Incompatible => Urgency::Act,

@@ -1,13 +1,13 @@
 //! Decides whether the outcome that `wait` waits for is reached. A pure function of a site's objects.
 
 use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason};
-pub use holdfast_reconciler::site_requests::verdict::*;
+pub(crate) use holdfast_reconciler::site_requests::verdict::*;
 
 use crate::cli::Goal;
 use crate::cluster::Site;
 
 /// Evaluates the site against the goal.
-pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
+pub(crate) fn evaluate(site: &Site, goal: Goal) -> Verdict {
     if let Some(why) = barred(site) {
         return Verdict::Act(why);
     }

@@ -27,7 +27,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// The goal and limits of a wait.
 #[derive(Debug, Clone, Copy)]
-pub struct WaitOptions {
+pub(crate) struct WaitOptions {
     /// What is waited for.
     pub goal: Goal,
     /// The longest wait; `None` is unlimited.
@@ -37,7 +37,7 @@ pub struct WaitOptions {
 }
 
 /// Waits; the exit code is the outcome. Without a `checker` the status is taken as it is.
-pub async fn run(
+pub(crate) async fn run(
     api: &Cluster,
     name: Option<&str>,
     options: WaitOptions,
@@ -74,7 +74,12 @@ pub async fn run(
 }
 
 /// Waits for the outcome of a request, if `--wait` asks for that.
-pub async fn after_request(api: &Cluster, name: &str, goal: Goal, flags: &WaitFlags) -> Result<(), Failure> {
+pub(crate) async fn after_request(
+    api: &Cluster,
+    name: &str,
+    goal: Goal,
+    flags: &WaitFlags,
+) -> Result<(), Failure> {
     if !flags.wait {
         return Ok(());
     }

@@ -14,7 +14,7 @@ use clap::Args;
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Deadlines, Http, Secret};
 
-pub use self::address::Address;
+pub(crate) use self::address::Address;
 use self::config::Config;
 pub(crate) use self::token::{Origin, Token};
 use crate::Failure;
@@ -56,7 +56,7 @@ pub struct Flags {
 
 /// Where the nodes are, and their tokens.
 #[derive(Debug, Clone)]
-pub struct Access {
+pub(crate) struct Access {
     /// As they were given.
     pub addresses: Vec<Address>,
     /// The admin token.
@@ -118,7 +118,7 @@ impl Access {
     ///
     /// # Errors
     /// What is missing or cannot be read, and how to give it. Never a token.
-    pub fn find(flags: &Flags, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Failure> {
+    pub(crate) fn find(flags: &Flags, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Failure> {
         Self::read(flags, variable, true)
     }
 

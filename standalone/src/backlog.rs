@@ -24,7 +24,7 @@ const LAG_ROWS: u64 = 8;
 
 /// What a node's metrics page says about its resync queue. Counters start at zero with the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     /// Rows in its tables.
     pub sizes: TableSizes,
     /// Blocks in the resync queue.

@@ -79,7 +79,7 @@ pub struct StoredCondition {
 
 impl StoredCondition {
     /// The new condition. It keeps the transition time if the status is unchanged.
-    pub fn next(before: Option<&Self>, condition: &Condition, now: Time) -> Self {
+    pub(crate) fn next(before: Option<&Self>, condition: &Condition, now: Time) -> Self {
         let status = condition.status.as_str().to_owned();
         let since = before.filter(|stored| stored.status == status).map_or(now, |stored| stored.since);
         Self {
@@ -91,7 +91,7 @@ impl StoredCondition {
     }
 
     /// The input for the next reconciliation.
-    pub fn previous(&self) -> PreviousCondition {
+    pub(crate) fn previous(&self) -> PreviousCondition {
         PreviousCondition {
             status: self.status.clone(),
             reason: self.reason.clone(),
@@ -109,7 +109,7 @@ impl Record {
 
     /// Whether the record belongs to a cluster with these storage nodes: at least one was queried or proven. If all nodes were
     /// replaced, it counts as a different, unproven cluster.
-    pub fn is_about(&self, storage: impl IntoIterator<Item = NodeId>) -> bool {
+    pub(crate) fn is_about(&self, storage: impl IntoIterator<Item = NodeId>) -> bool {
         let of_proof = self.redundancy.iter().flat_map(|r| r.nodes.iter().map(|node| node.node_id));
         let known: Vec<NodeId> = self.asked.keys().copied().chain(of_proof).collect();
         known.is_empty() || storage.into_iter().any(|id| known.contains(&id))
@@ -139,7 +139,10 @@ impl Record {
 ///
 /// # Errors
 /// If no state directory is known.
-pub fn place(storage: &[NodeId], variable: impl Fn(&str) -> Option<String>) -> Result<PathBuf, Failure> {
+pub(crate) fn place(
+    storage: &[NodeId],
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<PathBuf, Failure> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     // What systemd makes for a unit with StateDirectory=.
     let folder = set("STATE_DIRECTORY")
@@ -166,7 +169,7 @@ fn earlier(folder: &Path, storage: &[NodeId]) -> Option<PathBuf> {
 
 /// A cluster's state file, with an exclusive lock.
 #[derive(Debug)]
-pub struct Store {
+pub(crate) struct Store {
     path: PathBuf,
     /// The lock ends with the process, however that ends.
     _lock: File,
@@ -177,7 +180,7 @@ impl Store {
     ///
     /// # Errors
     /// If another process holds the lock, or the file cannot be read or created.
-    pub fn open(path: &Path) -> Result<(Self, Option<Record>), Failure> {
+    pub(crate) fn open(path: &Path) -> Result<(Self, Option<Record>), Failure> {
         let failed = |error: &dyn std::fmt::Display| {
             Failure::error(format!(
                 "{}: {error}; no repair was started; choose another location with --state FILE",
@@ -214,7 +217,7 @@ impl Store {
     }
 
     /// Its path.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
@@ -222,7 +225,7 @@ impl Store {
     ///
     /// # Errors
     /// If the write fails. The previous file then remains.
-    pub fn write(&self, record: &Record) -> Result<(), Failure> {
+    pub(crate) fn write(&self, record: &Record) -> Result<(), Failure> {
         let next = self.path.with_extension("next");
         let written = serde_json::to_vec_pretty(record).map_err(io::Error::other).and_then(|text| {
             let mut file = File::create(&next)?;

@@ -12,7 +12,7 @@
 //! Each command begins by finding the nodes (`discovery`). `causes` explains why one cannot be queried.
 
 pub mod access;
-pub mod backlog;
+pub(crate) mod backlog;
 mod block_files;
 mod causes;
 pub mod cli;
@@ -25,11 +25,11 @@ mod first_proof;
 mod health;
 pub mod may_stop;
 mod missing_blocks;
-pub mod observation;
+pub(crate) mod observation;
 pub mod replace;
 pub mod run;
 mod scopes;
-pub mod session;
+pub(crate) mod session;
 mod side_file;
 mod speed;
 pub mod status;
@@ -66,12 +66,12 @@ impl Failure {
     }
 
     /// A command line that lacks something.
-    pub fn usage(what: impl Into<String>) -> Self {
+    pub(crate) fn usage(what: impl Into<String>) -> Self {
         Self::with(code::USAGE, what)
     }
 
     /// With an exit code of its own.
-    pub fn with(code: u8, what: impl Into<String>) -> Self {
+    pub(crate) fn with(code: u8, what: impl Into<String>) -> Self {
         Self { what: what.into(), code }
     }
 }

@@ -18,7 +18,7 @@ use crate::scopes::is_denied;
 
 /// A node that answered at its own address.
 #[derive(Debug, Clone)]
-pub struct ReachedNode {
+pub(crate) struct ReachedNode {
     /// The address as it was given.
     pub given: Address,
     /// The resolved endpoint.
@@ -29,7 +29,7 @@ pub struct ReachedNode {
 
 /// Why no node could be queried at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProbeError {
+pub(crate) enum ProbeError {
     /// The name does not resolve.
     NoSuchName,
     /// It does not answer.
@@ -71,7 +71,7 @@ impl std::fmt::Display for ProbeError {
 
 /// One observation of the cluster.
 #[derive(Debug, Clone)]
-pub struct Observation {
+pub(crate) struct Observation {
     /// The nodes that answered at their own addresses.
     pub met: BTreeMap<NodeId, ReachedNode>,
     /// Addresses without a node.
@@ -113,7 +113,7 @@ impl Observation {
 
 /// Observes the cluster once. `known` is the highest recorded layout version. Set `listed` if the decision depends on each
 /// node's own list of block errors (O20).
-pub async fn observe_once(
+pub(crate) async fn observe_once(
     http: &Http,
     access: &Access,
     known: Option<LayoutVersion>,
@@ -224,7 +224,7 @@ pub async fn observe_once(
 
 /// An observation for a command's answer. It is retried if a node answered but the cluster's state did not arrive in time, as
 /// under load.
-pub async fn observe_with_retries(http: &Http, access: &Access, listed: bool) -> Observation {
+pub(crate) async fn observe_with_retries(http: &Http, access: &Access, listed: bool) -> Observation {
     let mut seen = observe_once(http, access, None, listed).await;
     for _ in 0..2 {
         if seen.met.is_empty() || seen.garage.core.is_ok() {

@@ -25,7 +25,7 @@ pub struct Run {
 }
 
 /// The mark on a metrics page (P31); `None` if this process has not been marked.
-pub fn mark(page: &str) -> Option<String> {
+pub(crate) fn mark(page: &str) -> Option<String> {
     let value = |kind: &str| {
         page.lines().find_map(|line| {
             let labels = line.strip_prefix(FAMILY)?.strip_prefix(kind)?.strip_prefix('{')?;
@@ -37,12 +37,12 @@ pub fn mark(page: &str) -> Option<String> {
 }
 
 /// The replication factor on a metrics page.
-pub fn replication_factor(page: &str) -> Option<u32> {
+pub(crate) fn replication_factor(page: &str) -> Option<u32> {
     page.lines().find_map(|line| line.strip_prefix("garage_replication_factor ")?.trim().parse().ok())
 }
 
 /// Records each node's run. A different mark means a new run, which started no later than now.
-pub fn remember(runs: &mut BTreeMap<NodeId, Run>, seen: &BTreeMap<NodeId, String>, now: Time) {
+pub(crate) fn remember(runs: &mut BTreeMap<NodeId, Run>, seen: &BTreeMap<NodeId, String>, now: Time) {
     for (id, mark) in seen {
         if runs.get(id).is_none_or(|run| run.mark != *mark) {
             runs.insert(*id, Run { mark: mark.clone(), since: now });

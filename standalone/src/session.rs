@@ -23,7 +23,7 @@ use holdfast_terminal::code;
 
 /// A proof in progress.
 #[derive(Debug)]
-pub struct Session {
+pub(crate) struct Session {
     /// The HTTP client.
     pub http: Http,
     /// The addresses and tokens.
@@ -42,7 +42,7 @@ pub struct Session {
 
 /// The result of one reconciliation.
 #[derive(Debug)]
-pub struct Reconciled {
+pub(crate) struct Reconciled {
     /// The observation.
     pub look: Observation,
     /// The resulting condition.
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// Observes without deciding, because the nodes must first be known for some seconds.
-    pub async fn meet(&mut self) {
+    pub(crate) async fn meet(&mut self) {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let observation = observe_once(&self.http, &self.access, known(&self.record), false).await;
         let _ = doubt(&mut self.clock, moment, now, observation.clock);
@@ -94,7 +94,7 @@ impl Session {
     ///
     /// # Errors
     /// If the state file cannot be written. No repair is launched then.
-    pub async fn reconcile(&mut self, waits: Waits) -> Result<Reconciled, Failure> {
+    pub(crate) async fn reconcile(&mut self, waits: Waits) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
             proof::needs_block_errors(self.record.redundancy.as_ref(), Time::new(now), &self.settings);
@@ -175,7 +175,7 @@ fn known(record: &Record) -> Option<LayoutVersion> {
 }
 
 /// Why this machine's clock cannot be trusted in this observation. It is checked against the nodes' clocks.
-pub fn doubt(
+pub(crate) fn doubt(
     clock: &mut Clock,
     moment: Instant,
     now: Timestamp,
@@ -192,7 +192,7 @@ pub fn doubt(
 }
 
 /// Records the address and the run of each queried node.
-pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
+pub(crate) fn remember(record: &mut Record, observation: &Observation, now: Time) {
     record.asked.extend(observation.met.iter().map(|(id, met)| (*id, met.given.to_string())));
     run::remember(&mut record.runs, &observation.marks, now);
     if let Ok(core) = &observation.garage.core {
@@ -205,7 +205,7 @@ pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
 }
 
 /// The proof's inputs that the operator would get from Kubernetes (P30, P31).
-pub fn site(
+pub(crate) fn site(
     record: &Record,
     observation: &Observation,
     access: &Access,
@@ -264,18 +264,18 @@ fn unsuitable(record: &Record, observation: &Observation) -> Option<Busy> {
 }
 
 /// Whether a node was first seen or restarted too recently to count as up.
-pub fn is_young(record: &Record, timings: &Timings, now: Time) -> bool {
+pub(crate) fn is_young(record: &Record, timings: &Timings, now: Time) -> bool {
     record.runs.values().any(|run| now.seconds_since(run.since) <= timings.settled_start)
 }
 
 /// Whether a proof has started and not finished.
-pub fn is_unfinished(record: &Record) -> bool {
+pub(crate) fn is_unfinished(record: &Record) -> bool {
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     record.request.is_some() && phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial)
 }
 
 /// Whether this proof has begun its repairs. The evidence alone does not show that, because the restart of a node can erase it.
-pub fn has_launched(redundancy: Option<&Redundancy>) -> bool {
+pub(crate) fn has_launched(redundancy: Option<&Redundancy>) -> bool {
     let v = redundancy.and_then(|r| r.verification.as_ref());
     v.is_some_and(|v| {
         let e = v.evidence.as_ref();

@@ -439,7 +439,7 @@ fn next_step(seen: &Seen<'_>, id: NodeId, fault: Fault) -> Option<String> {
 
 impl Overview {
     /// Whether all checks passed.
-    pub fn is_well(&self) -> bool {
+    pub(crate) fn is_well(&self) -> bool {
         self.checks.iter().all(|check| check.ok)
     }
 

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 pub use self::due::DueFlags;
 use self::open::open;
-pub use self::open::{answered, operated};
+pub(crate) use self::open::operated;
 pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
 use crate::access::Access;
 use crate::cli::{Verify, Waits};
@@ -392,7 +392,7 @@ fn outcome(session: &Session, reconciled: &Reconciled) -> Outcome {
 }
 
 /// The storage nodes with their display names.
-pub fn table(record: &Record, observation: &Observation, silent: bool) -> Vec<Node> {
+pub(crate) fn table(record: &Record, observation: &Observation, silent: bool) -> Vec<Node> {
     let names = names(record, observation);
     let name = |id: &NodeId| names.get(id).cloned();
     let core = observation.garage.core.as_ref().ok();
@@ -419,7 +419,7 @@ pub fn table(record: &Record, observation: &Observation, silent: bool) -> Vec<No
 }
 
 /// Hostnames where each node has one of its own, else the addresses as they were given.
-pub fn names(record: &Record, observation: &Observation) -> BTreeMap<NodeId, String> {
+pub(crate) fn names(record: &Record, observation: &Observation) -> BTreeMap<NodeId, String> {
     let core = observation.garage.core.as_ref().ok();
     let hostnames: BTreeMap<NodeId, String> = core
         .into_iter()

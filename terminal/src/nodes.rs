@@ -92,7 +92,7 @@ impl State {
     }
 
     /// For the colour.
-    pub const fn urgency(self) -> Option<Urgency> {
+    pub(crate) const fn urgency(self) -> Option<Urgency> {
         match self {
             Self::Done => Some(Urgency::Good),
             Self::Tables | Self::Blocks | Self::Pause => Some(Urgency::Working),

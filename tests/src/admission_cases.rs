@@ -188,7 +188,7 @@ impl Case {
     }
 
     /// The patch from the stored to the requested object, with its paddings.
-    pub fn change(&self) -> Value {
+    pub(crate) fn change(&self) -> Value {
         // It is not applied here, so that nulls remain and mark removals.
         let mut change = if self.new.is_null() { json!({}) } else { self.new.clone() };
         pad(&mut change);

@@ -48,7 +48,7 @@ impl Balancer {
     /// Stands in for the cluster IP of a Service's S3 port: each connection goes to the next endpoint.
     pub async fn for_clients(bed: &Bed, namespace: &str, service: &str) -> Result<(Self, SocketAddr)> {
         let listener =
-            TcpListener::bind((bed.network.host_ip(), 0)).await.doing(|| "listening for clients")?;
+            TcpListener::bind((crate::network::HOST_IP, 0)).await.doing(|| "listening for clients")?;
         let address = listener.local_addr().doing(|| "listening for clients")?;
         let ((island, seen), mut task) = (watch::channel(BTreeSet::new()), JoinSet::new());
         let (namespace, service, port) = (namespace.to_owned(), service.to_owned(), "s3".to_owned());

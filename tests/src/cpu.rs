@@ -41,13 +41,13 @@ fn keep(stats: impl IntoIterator<Item = Stat>) {
 }
 
 /// Measures a process and all that descend from it.
-pub struct Meter {
+pub(crate) struct Meter {
     root: i32,
 }
 
 impl Meter {
     /// Begins to read them, until this program ends.
-    pub fn start(root: nix::unistd::Pid) -> Self {
+    pub(crate) fn start(root: nix::unistd::Pid) -> Self {
         let root = root.as_raw();
         std::thread::spawn(move || {
             loop {
@@ -59,7 +59,7 @@ impl Meter {
     }
 
     /// The seconds until now, as `cpu <suite> <program>=<seconds>…`, which `tests/run.sh` collects.
-    pub fn line(&self, suite: &str) -> String {
+    pub(crate) fn line(&self, suite: &str) -> String {
         let alive = family(self.root);
         let of_children = |stat: &Stat| (stat.cutime + stat.cstime).unsigned_abs();
         let total = alive.iter().map(|stat| stat.utime + stat.stime + of_children(stat)).sum();

@@ -68,7 +68,7 @@ impl Error {
 }
 
 /// Says what was being done when a call failed.
-pub trait Doing<T> {
+pub(crate) trait Doing<T> {
     /// Adds what was being done; the text is only made when it failed.
     fn doing<S: Into<String>>(self, what: impl FnOnce() -> S) -> Result<T>;
 }

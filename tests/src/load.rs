@@ -163,7 +163,7 @@ impl Store {
     }
 
     /// Gives the bucket a rule by which Garage aborts an upload that is not finished a day after it began.
-    pub async fn abort_uploads_after_a_day(&self) -> Result<()> {
+    pub(crate) async fn abort_uploads_after_a_day(&self) -> Result<()> {
         let endpoint = self.turn()?;
         let doing = || format!("the lifecycle rule of {} at {endpoint}", self.name);
         let url = format!("http://{endpoint}/{}", self.name);

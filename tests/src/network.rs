@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use crate::error::{Doing as _, Error, Result};
 
 /// Length of the network prefix that all addresses of a test environment share.
-pub const PREFIX: u8 = 16;
+pub(crate) const PREFIX: u8 = 16;
 /// The hub's address: where the control plane and the tests are reached from every Pod.
 pub const HOST_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const HUB: &str = "hub";
@@ -105,11 +105,6 @@ impl Network {
         Ok(Self { run: run.to_owned(), state: Mutex::default() })
     }
 
-    /// The test environment's own address.
-    pub fn host_ip(&self) -> Ipv4Addr {
-        HOST_IP
-    }
-
     /// Gives the hub another address, to simulate another machine. At most 8 are supported.
     pub fn add_host(&self) -> Result<Ipv4Addr> {
         let mut state = self.lock();
@@ -125,7 +120,7 @@ impl Network {
 
     /// Adds a bridge for a Kubernetes Node, joined to the hub, and returns the Node's address. A Node
     /// that is there already stays as it is.
-    pub fn add_node(&self, name: &str) -> Result<Ipv4Addr> {
+    pub(crate) fn add_node(&self, name: &str) -> Result<Ipv4Addr> {
         let mut state = self.lock();
         if let Some(node) = state.nodes.get(name) {
             return Ok(node.ip);
@@ -153,7 +148,7 @@ impl Network {
 
     /// Makes a network namespace for a Pod (key: its UID) on a Node, with an address that no Pod had
     /// before. A Pod that is attached already keeps what it has.
-    pub fn attach_pod(&self, node: &str, pod_uid: &str) -> Result<PodNet> {
+    pub(crate) fn attach_pod(&self, node: &str, pod_uid: &str) -> Result<PodNet> {
         let mut state = self.lock();
         if let Some(pod) = state.pods.get(pod_uid) {
             return Ok(pod.net.clone());
@@ -191,7 +186,7 @@ impl Network {
     }
 
     /// Removes a Pod's namespace. Remaining processes would keep it alive, but unreachable. An unknown Pod is ignored.
-    pub fn detach_pod(&self, pod_uid: &str) -> Result<()> {
+    pub(crate) fn detach_pod(&self, pod_uid: &str) -> Result<()> {
         let mut state = self.lock();
         let Some(pod) = state.pods.remove(pod_uid) else { return Ok(()) };
         state.isolated.retain(|(a, b)| a != pod_uid && b != pod_uid);
@@ -216,7 +211,7 @@ impl Network {
     }
 
     /// Watches whether a Node's link is up.
-    pub fn watch_node_link(&self, node: &str) -> Result<watch::Receiver<bool>> {
+    pub(crate) fn watch_node_link(&self, node: &str) -> Result<watch::Receiver<bool>> {
         let state = self.lock();
         let node = state.nodes.get(node).ok_or_else(|| unknown_node(node))?;
         Ok(node.up.subscribe())

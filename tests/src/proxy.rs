@@ -117,7 +117,7 @@ pub struct AdminProxy {
 impl AdminProxy {
     /// Puts a proxy in front of a Pod's Admin port. It forwards every call until a fault is injected, and survives container
     /// restarts.
-    pub fn place(pod: &PodNet, port: u16) -> Result<Self> {
+    pub(crate) fn place(pod: &PodNet, port: u16) -> Result<Self> {
         let namespace = pod.netns.with_extension("admin");
         interpose(pod, &namespace, port)?;
         let listener = listen_in(&namespace, pod.ip, port)?;

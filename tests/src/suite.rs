@@ -117,7 +117,7 @@ impl Suite {
     }
 
     /// The tier and the name of each test.
-    pub fn tests(&self) -> Vec<(Tier, &'static str)> {
+    pub(crate) fn tests(&self) -> Vec<(Tier, &'static str)> {
         match &self.0 {
             Kind::Independent { tests, .. } | Kind::Scenario { tests, .. } => {
                 tests.iter().map(|test| (test.tier, test.name)).collect()

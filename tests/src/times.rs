@@ -11,7 +11,7 @@ tokio::task_local! {
 }
 
 /// Awaits something and counts it as a wait of the test that runs.
-pub async fn waiting<T>(what: impl Future<Output = T>) -> T {
+pub(crate) async fn waiting<T>(what: impl Future<Output = T>) -> T {
     let begun = Instant::now();
     let result = what.await;
     // Outside of a test, waits are not recorded.
@@ -45,11 +45,11 @@ fn covered(waits: &mut [Range<Instant>]) -> Duration {
 
 /// What each test of a suite took.
 #[derive(Default)]
-pub struct Times(Mutex<Vec<(String, Duration, Duration)>>);
+pub(crate) struct Times(Mutex<Vec<(String, Duration, Duration)>>);
 
 impl Times {
     /// Runs a test or a setup step, and records its duration.
-    pub async fn of<T>(&self, name: &str, test: impl Future<Output = T>) -> T {
+    pub(crate) async fn of<T>(&self, name: &str, test: impl Future<Output = T>) -> T {
         let (begun, waited) = (Instant::now(), Arc::new(Mutex::default()));
         let result = WAITED.scope(waited.clone(), test).await;
         let waited = covered(&mut waited.lock().unwrap_or_else(PoisonError::into_inner));
@@ -59,7 +59,7 @@ impl Times {
     }
 
     /// A line for each: `took <seconds> <of them waited> <suite> <test>`, which `tests/run.sh` collects.
-    pub fn lines(&self, suite: &str) -> String {
+    pub(crate) fn lines(&self, suite: &str) -> String {
         let mut text = String::new();
         for (name, took, waited) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let _ =

@@ -23,7 +23,7 @@ use tokio::sync::OnceCell;
 
 const SOON: Duration = Duration::from_secs(60);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 const MINUTE: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

@@ -26,7 +26,7 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const ENDPOINT_DELAY: Duration = Duration::from_secs(2);
 const OBJECT: &str = "known-40000";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

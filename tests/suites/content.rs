@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 const OBJECTS: usize = 20;
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

@@ -25,7 +25,7 @@ const OBJECTS: u64 = 40;
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options::default(),
         3,

@@ -24,7 +24,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const PROOF: Duration = Duration::from_secs(800);
 const REPLICATED: &str = "FullyReplicated";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

@@ -58,7 +58,7 @@ macro_rules! then {
     };
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, the_chart_installs_and_a_site_serves_clients_through_its_service),
         then!(Soak, a_proof_ends_verified_under_load),

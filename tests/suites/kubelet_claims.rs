@@ -28,7 +28,7 @@ use tokio::sync::Mutex;
 
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 /// The set of volumes that a Node gets when its first ones are kept.
-pub const SECOND: &str = "second";
+pub(crate) const SECOND: &str = "second";
 /// The objects that are written first. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
 /// What the operator and each member request. A Pod without a request has the lowest CPU weight, and on a busy machine, the member
@@ -47,7 +47,7 @@ struct Scenario {
     moved: String,
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
         test!(Ci, a_mistyped_image_permits_no_drain),
@@ -66,7 +66,7 @@ pub fn suite() -> Suite {
 }
 
 /// The operations that the operator carries out on its own, on the same site.
-pub fn unattended() -> Suite {
+pub(crate) fn unattended() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, the_example_comes_up_and_serves_clients_through_its_service),
         test!(Soak, the_manual_starts_the_site_without_the_operator_and_its_image),
@@ -87,11 +87,11 @@ impl Scenario {
 }
 
 /// Installs the chart, with one replica on `kn-1`.
-pub async fn install_operator(bed: &Bed) -> Result<()> {
+pub(crate) async fn install_operator(bed: &Bed) -> Result<()> {
     install_with(bed, json!([{"name": bed::SHORT_TIMES, "value": "true"}])).await
 }
 
-pub async fn install_with(bed: &Bed, variables: Value) -> Result<()> {
+pub(crate) async fn install_with(bed: &Bed, variables: Value) -> Result<()> {
     let values = json!({
         "replicas": 1,
         "nodeSelector": {"kubernetes.io/hostname": "kn-1"},

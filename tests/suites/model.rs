@@ -33,7 +33,7 @@ const STAYS: Duration = Duration::from_secs(15);
 /// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

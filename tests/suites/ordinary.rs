@@ -17,7 +17,7 @@ const PLANS: [&str; 5] = [
     "group,single upgrade-operator:0 image-typo:2 hold:0 rollout:0",
 ];
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     let options = bed::Options { long_tests: true, ..bed::Options::default() };
     Suite::sequence(
         options,

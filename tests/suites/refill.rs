@@ -25,7 +25,7 @@ const STRAY: u64 = 20;
 const OWN: [u32; 2] = [1, 2];
 const FAST: [u32; 2] = [8, 0];
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

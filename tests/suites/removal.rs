@@ -28,7 +28,7 @@ macro_rules! eventually {
     }};
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

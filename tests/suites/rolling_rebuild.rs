@@ -17,7 +17,7 @@ const OBJECTS: usize = 20_000;
 const REBUILD: &str = "garage.rajsingh.info/rebuild";
 const CONDITION: &str = "MembersRebuilt";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

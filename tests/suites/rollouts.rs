@@ -33,7 +33,7 @@ const REBOOT: Duration = Duration::from_secs(40);
 const NOTICED: Duration = Duration::from_secs(150);
 const OLD_TOKEN: &str = "OldTokenAccepted";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options::default(),
         2,
@@ -45,7 +45,7 @@ pub fn suite() -> Suite {
 }
 
 /// These tests share one site.
-pub fn on_a_pool() -> Suite {
+pub(crate) fn on_a_pool() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![
@@ -168,7 +168,7 @@ async fn rolled_out(bed: &Bed, site: &Site) -> Result<(), Error> {
 }
 
 /// The images of the members' Pods, by Node.
-pub async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
+pub(crate) async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
     let pods = ["-n", &site.namespace, "get", "pods", "-l", "garage.rajsingh.info/tier=storage", "-o"];
     let columns = "jsonpath={range .items[*]}{.spec.nodeName} {.spec.containers[0].image}{\"\\n\"}{end}";
     let output = bed.kubectl(&[&pods[..], &[columns]].concat()).await?;
@@ -178,7 +178,7 @@ pub async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
 }
 
 /// Watches the Pods until all three run an image, and fails if two members are ever down at once.
-pub async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
+pub(crate) async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &site.namespace);
     wait::until(pods, &format!("three members that run {image}"), ROLLED, |seen| {
         let runs = |pod: &&Pod| {
@@ -234,7 +234,12 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
 }
 
 /// Brings up a site on claims, on Nodes that no other site uses.
-pub async fn on_own_nodes(bed: &Bed, namespace: &str, version: &str, mut spec: Value) -> Result<Site, Error> {
+pub(crate) async fn on_own_nodes(
+    bed: &Bed,
+    namespace: &str,
+    version: &str,
+    mut spec: Value,
+) -> Result<Site, Error> {
     static PREPARING: Mutex<()> = Mutex::const_new(());
     assets::garage(version)?;
     spec["storage"]["nodeSelector"] = json!({"site": namespace});

@@ -22,7 +22,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLACED: &str = "NodeLocalIdentityReplaced";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

@@ -34,7 +34,7 @@ const OFF: &str = "node.kubernetes.io/out-of-service";
 /// What was written before anything happened.
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

@@ -23,7 +23,7 @@ use crate::successor::the_only_member_moves_to_another_class_on_its_node_after_o
 const MEMBER: &str = "site-a-storage-0";
 const WITHIN: Duration = Duration::from_secs(300);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

@@ -3,7 +3,7 @@
 #![allow(dead_code, reason = "the program `suites` has the same modules, and reports what no suite uses")]
 
 mod buckets {
-    pub mod support;
+    pub(crate) mod support;
 }
 mod smoke;
 mod steps;

@@ -18,7 +18,7 @@ const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
 
 static LOAD: OnceLock<Load> = OnceLock::new();
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

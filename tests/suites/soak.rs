@@ -7,7 +7,7 @@ use holdfast_tests::soak::{self, Options};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(bed::Options::default(), vec![test!(Soak, minutes_of_disruptions_lose_no_object)])
 }
 

@@ -17,13 +17,16 @@ use kube::api::{Api, DynamicObject, ListParams, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The deadline of each wait. It is several times what a busy machine needs.
-pub const WITHIN: Duration = Duration::from_secs(900);
+pub(crate) const WITHIN: Duration = Duration::from_secs(900);
 
 /// Tries until it succeeds, for what Kubernetes propagates in its own time.
-pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
+pub(crate) async fn eventually<T, F: Future<Output = Result<T>>>(
+    what: &str,
+    attempt: impl Fn() -> F,
+) -> Result<T> {
     Ok(Deadline::new(WITHIN, POLL_INTERVAL).retry(what, attempt).await?)
 }
 
@@ -33,20 +36,20 @@ fn replacement_of(site: &DynamicObject) -> Result<Value> {
 }
 
 /// An administrator of one site.
-pub struct Admin {
+pub(crate) struct Admin {
     pub bed: Arc<Bed>,
     pub site: Site,
 }
 
 impl Admin {
     /// Starts the site, unless an earlier test has done so.
-    pub async fn with_site_up(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+    pub(crate) async fn with_site_up(bed: &Arc<Bed>, site: Site) -> Result<Self> {
         site.ensure_up(bed).await?;
         Ok(Self { bed: bed.clone(), site })
     }
 
     /// Runs `kubectl holdfast VERB SITE ARGUMENTS`, expects an exit code, and returns all that it printed.
-    pub async fn run(&self, words: &str, code: i32) -> Result<String> {
+    pub(crate) async fn run(&self, words: &str, code: i32) -> Result<String> {
         let mut args: Vec<&str> = words.split(' ').collect();
         args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);
         let output = self.bed.plugin(&args).await?;
@@ -59,7 +62,7 @@ impl Admin {
     }
 
     /// Starts the same, and does not wait for it.
-    pub fn start(&self, words: &str) -> Result<Running> {
+    pub(crate) fn start(&self, words: &str) -> Result<Running> {
         let mut args: Vec<&str> = words.split(' ').collect();
         args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);
         println!("$ kubectl holdfast {} &", args.join(" "));
@@ -67,7 +70,7 @@ impl Admin {
     }
 
     /// Applies one annotation as a Git tool would; `None` reverts that.
-    pub async fn apply_annotation(&self, name: &str, value: Option<&str>) -> Result<String> {
+    pub(crate) async fn apply_annotation(&self, name: &str, value: Option<&str>) -> Result<String> {
         let mut object = json!(self.site.get(&self.bed.client).await?);
         let annotations =
             value.map_or(json!({}), |value| json!({format!("garage.rajsingh.info/{name}"): value}));
@@ -78,13 +81,13 @@ impl Admin {
     }
 
     /// The record of the current or last disk replacement.
-    pub async fn replacement(&self) -> Result<Value> {
+    pub(crate) async fn replacement(&self) -> Result<Value> {
         replacement_of(&self.site.get(&self.bed.client).await?)
     }
 
     /// Kills the operator whenever a replacement has reached another step, or has changed a claim or a Pod of its own, until a condition
     /// has this reason. Returns the steps.
-    pub async fn kill_operator_at_each_step(&self, kind: &str, reason: &str) -> Result<Vec<String>> {
+    pub(crate) async fn kill_operator_at_each_step(&self, kind: &str, reason: &str) -> Result<Vec<String>> {
         let (mut steps, mut last) = (Vec::<String>::new(), String::new());
         loop {
             let object = self.site.get(&self.bed.client).await?;
@@ -117,13 +120,13 @@ impl Admin {
     }
 
     /// Runs kubectl in the site's namespace. No argument may contain a space.
-    pub async fn kubectl(&self, words: &str) -> Result<String> {
+    pub(crate) async fn kubectl(&self, words: &str) -> Result<String> {
         let args: Vec<&str> = ["-n", &self.site.namespace].into_iter().chain(words.split(' ')).collect();
         Ok(self.bed.kubectl(&args).await?.trim().to_owned())
     }
 
     /// Calls Garage with the admin token that the operator has generated.
-    pub async fn use_generated_token(&mut self) -> Result<()> {
+    pub(crate) async fn use_generated_token(&mut self) -> Result<()> {
         let read = format!(
             r#"kubectl -n {} get secret {}-generated-admin-token -o go-template='{{{{index .data "admin-token" | base64decode}}}}'"#,
             self.site.namespace, self.site.name
@@ -134,7 +137,7 @@ impl Admin {
     }
 
     /// Protects the site from deletion, and waits until the API server refuses to delete any of its claims, or its namespace.
-    pub async fn protect(&self) -> Result<()> {
+    pub(crate) async fn protect(&self) -> Result<()> {
         self.kubectl(&format!(
             "label --overwrite garagecluster {} garage.rajsingh.info/deletion-protection=true",
             self.site.name
@@ -154,7 +157,7 @@ impl Admin {
     }
 
     /// Merges fields into the spec of the GarageCluster.
-    pub async fn edit(&self, spec: Value) -> Result<String> {
+    pub(crate) async fn edit(&self, spec: Value) -> Result<String> {
         self.kubectl(&format!(
             "patch garagecluster {} --type=merge --patch {}",
             self.site.name,
@@ -164,17 +167,17 @@ impl Admin {
     }
 
     /// On a busy machine, a member can be slow enough to need attention for a moment.
-    pub async fn wait_for(&self, goal: &str) -> Result<String> {
+    pub(crate) async fn wait_for(&self, goal: &str) -> Result<String> {
         self.run(&format!("wait --for {goal} --keep-waiting --timeout 15m"), 0).await
     }
 
-    pub async fn prove(&self) -> Result<()> {
+    pub(crate) async fn prove(&self) -> Result<()> {
         self.run("verify --again", 0).await?;
         self.wait_for("redundancy").await.map(drop)
     }
 
     /// Waits until the held member is out of service. If an outage has ended the proof, it asks for another, as the hold advises.
-    pub async fn await_hold_proving_again(&self) -> Result<()> {
+    pub(crate) async fn await_hold_proving_again(&self) -> Result<()> {
         eventually("the member is out of service", async || {
             let object = self.site.get(&self.bed.client).await?.data;
             if condition(&object, "FullyReplicated")["reason"] == "NotVerified"
@@ -188,30 +191,30 @@ impl Admin {
         .await
     }
 
-    pub async fn hold_reason(&self, reason: &str) -> Result<()> {
+    pub(crate) async fn hold_reason(&self, reason: &str) -> Result<()> {
         self.site.wait_reason(&self.bed, "NodeLocalOutOfService", reason, WITHIN).await?;
         Ok(())
     }
 
     /// The GarageNode of the member on claims that runs on a Node.
-    pub async fn member_on(&self, node: &str) -> Result<String> {
+    pub(crate) async fn member_on(&self, node: &str) -> Result<String> {
         let member = self.site.member(&self.bed, node).await?;
         Ok(member.garage_node().ok_or("it is a member of a pool")?.to_owned())
     }
 
     /// The PersistentVolume of a claim.
-    pub async fn volume_of(&self, claim: &str) -> Result<String> {
+    pub(crate) async fn volume_of(&self, claim: &str) -> Result<String> {
         self.kubectl(&format!("get pvc {claim} -o jsonpath={{.spec.volumeName}}")).await
     }
 
     /// Releases a member that has a new metadata claim, and gives its role to the new identity.
-    pub async fn release_and_replace(&self, member: &str) -> Result<()> {
+    pub(crate) async fn release_and_replace(&self, member: &str) -> Result<()> {
         self.run("release", 0).await?;
         self.hold_reason("DifferentIdentity").await?;
         self.replace(member).await
     }
 
-    pub async fn replace(&self, member: &str) -> Result<()> {
+    pub(crate) async fn replace(&self, member: &str) -> Result<()> {
         let old = self.site.identity(&self.bed, member).await?;
         self.run(&format!("replace {member} --yes"), 0).await?;
         self.wait_for("replacement").await?;
@@ -220,7 +223,7 @@ impl Admin {
     }
 
     /// Waits until `status` shows these kept volumes, and only these, in a state.
-    pub async fn kept(&self, volumes: &[&str], state: &str) -> Result<()> {
+    pub(crate) async fn kept(&self, volumes: &[&str], state: &str) -> Result<()> {
         eventually(&format!("{volumes:?} are {state}"), async || {
             let output = self
                 .bed
@@ -244,11 +247,11 @@ impl Admin {
     }
 
     /// Whether a disruption budget refuses to evict a member now. Nothing is evicted.
-    pub async fn eviction_is_refused(&self, member: &str) -> Result<bool> {
+    pub(crate) async fn eviction_is_refused(&self, member: &str) -> Result<bool> {
         Ok(claims::eviction_is_refused(&self.bed, &self.site, member).await?)
     }
 
-    pub async fn await_eviction_allowed(&self, member: &str) -> Result<()> {
+    pub(crate) async fn await_eviction_allowed(&self, member: &str) -> Result<()> {
         eventually(&format!("{member} may be evicted"), async || {
             if self.eviction_is_refused(member).await? { Err("a budget refuses it".into()) } else { Ok(()) }
         })
@@ -256,7 +259,7 @@ impl Admin {
     }
 
     /// Deletes all Pods of the site at once, so that each comes back at a new address, and waits until they find each other.
-    pub async fn restart_all(&self) -> Result<()> {
+    pub(crate) async fn restart_all(&self) -> Result<()> {
         let (bed, site) = (&self.bed, &self.site);
         let before = site.members(bed).await?;
         self.kubectl(&format!(
@@ -278,18 +281,18 @@ impl Admin {
     }
 
     /// Reads every object through the current members, whose addresses may have changed.
-    pub async fn read_back_from_members(&self, load: &Load) -> Result<()> {
+    pub(crate) async fn read_back_from_members(&self, load: &Load) -> Result<()> {
         load.store().use_members(&self.site.members(&self.bed).await?);
         self.read_back(load).await
     }
 
-    pub async fn read_back(&self, load: &Load) -> Result<()> {
+    pub(crate) async fn read_back(&self, load: &Load) -> Result<()> {
         eventually("every object is read back", async || Ok(load.verify().await?)).await.map(drop)
     }
 }
 
 /// The shell blocks of a section of the manual, each as a script that stops at an error.
-pub fn manual(page: &str, heading: &str) -> Result<Vec<String>> {
+pub(crate) fn manual(page: &str, heading: &str) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(holdfast_tests::bed::tools::workspace().join("docs/src").join(page))?;
     let section =
         text.split("\n## ").find(|it| it.starts_with(heading)).ok_or("the manual has no such section")?;

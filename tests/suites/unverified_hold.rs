@@ -22,7 +22,7 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const POOLS: &str = "NodeLocalPoolsReady";
 const REPLICATED: &str = "FullyReplicated";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

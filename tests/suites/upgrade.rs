@@ -26,7 +26,7 @@ const OBJECTS: usize = 20;
 /// Too large for Garage to store inline, so each of these objects has one block.
 const OBJECT_SIZE: usize = 40_000;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

@@ -20,7 +20,7 @@ impl CertSlot {
     }
 
     /// Whether a certificate is there.
-    pub fn is_loaded(&self) -> bool {
+    pub(crate) fn is_loaded(&self) -> bool {
         self.0.load().is_some()
     }
 

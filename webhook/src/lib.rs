@@ -64,6 +64,6 @@ pub use config::Config;
 pub use limits::{Place, Places};
 pub use listen::listen;
 pub use lookup::{CachedNodes, KubeLookups, Lookups, NoLookups, member};
-pub use route::{BUCKETS_PATH, CLUSTER_PATH, CONVERT_PATH, NODE_PATH, WARN_PATH};
+pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH};
 pub use server::{Error, Readiness, Server};
 pub use spans::SPANS;

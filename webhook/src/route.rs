@@ -33,9 +33,9 @@ pub const CLUSTER_PATH: &str = "/validate-garage-rajsingh-info-v1beta2-garageclu
 /// Path of the admission route for GarageNode.
 pub const NODE_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-garagenode";
 /// Path of the admission route for GarageBucket, GarageKey and GarageReferenceGrant.
-pub const BUCKETS_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-buckets";
+pub(crate) const BUCKETS_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-buckets";
 /// Path of the route that only warns, for GarageCluster and GarageNode.
-pub const WARN_PATH: &str = "/warn-garage-rajsingh-info";
+pub(crate) const WARN_PATH: &str = "/warn-garage-rajsingh-info";
 
 /// The results of an answered review that are failures rather than decisions.
 const FAULTS: [&str; 3] = ["undecided", "unreadable", "failed"];

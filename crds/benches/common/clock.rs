@@ -7,12 +7,12 @@ use criterion::measurement::{Measurement, ValueFormatter, WallTime};
 use nix::time::{ClockId, clock_gettime};
 
 /// What all threads of this process have used so far.
-pub fn spent() -> Duration {
+pub(crate) fn spent() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("the processor time of a process").into()
 }
 
 /// For criterion, which writes it as it writes times.
-pub struct ProcessorTime;
+pub(crate) struct ProcessorTime;
 
 impl Measurement for ProcessorTime {
     type Intermediate = Duration;
@@ -44,7 +44,7 @@ impl Measurement for ProcessorTime {
 }
 
 /// Rounds of a second, so that all cases together take about a minute.
-pub fn criterion() -> criterion::Criterion<ProcessorTime> {
+pub(crate) fn criterion() -> criterion::Criterion<ProcessorTime> {
     criterion::Criterion::default()
         .with_measurement(ProcessorTime)
         .sample_size(20)

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 /// A GarageCluster of about 1.4 KB, or of 20 KB with the managedFields and the status of a large site.
-pub fn object(name: &str, large: bool) -> Value {
+pub(crate) fn object(name: &str, large: bool) -> Value {
     let managed = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "fieldsType": "FieldsV1", "manager": "kubectl",
         "operation": "Apply", "time": "2026-11-30T00:00:00Z",
         "fieldsV1": {"f:spec": {"f:storage": {"f:nodeLocalPools": {"k:{\"name\":\"fast\"}": {".": {}, "f:capacity": {}}}}}}});

@@ -163,12 +163,12 @@ impl Catalog {
     }
 
     /// The GarageBucket that manages a bucket.
-    pub fn bucket_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageBucket> {
+    pub(crate) fn bucket_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageBucket> {
         oldest_owner(self.buckets.values().map(|one| &**one), cluster, id)
     }
 
     /// The GarageKey that manages a key.
-    pub fn key_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageKey> {
+    pub(crate) fn key_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageKey> {
         oldest_owner(self.keys.values().map(|one| &**one), cluster, id)
     }
 
@@ -184,7 +184,7 @@ impl Catalog {
     }
 
     /// The GarageBucket that an entry means, as far as Kubernetes shows it. Garage has the last word on an alias.
-    pub fn bucket_for(&self, cluster: &Name, target: &BucketTarget<'_>) -> Option<&GarageBucket> {
+    pub(crate) fn bucket_for(&self, cluster: &Name, target: &BucketTarget<'_>) -> Option<&GarageBucket> {
         let find = |matches: &dyn Fn(&GarageBucket) -> bool| {
             let found =
                 self.buckets.values().filter(|bucket| matches(bucket) && bucket.cluster() == *cluster);

@@ -21,11 +21,9 @@ use kube::Resource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use admission::Admission;
 pub use bucket::*;
 pub use catalog::{Catalog, Referrer, is_released, oldest_owner, parse_stored};
 pub use grant::*;
-pub use ignored::Ignored;
 pub use key::*;
 pub use references::{Needs, consent_step};
 pub use usage::Usage;

@@ -8,7 +8,7 @@ pub use crate::names::buckets::*;
 use crate::names::{h16, h32};
 
 /// The prefix of every reservation alias.
-pub const RESERVATION_PREFIX: &str = "garage-rsv-";
+pub(crate) const RESERVATION_PREFIX: &str = "garage-rsv-";
 
 /// The alias under which a bucket is created. Only this object can have created a bucket with it.
 pub fn reservation_alias(bucket: &Name, uid: &str) -> String {

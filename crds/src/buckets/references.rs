@@ -163,7 +163,7 @@ impl Catalog {
     }
 
     /// Whether a GarageBucket may use its cluster and manage the bucket that it names.
-    pub fn check_bucket_access(&self, bucket: &GarageBucket) -> Result<(), Problem> {
+    pub(crate) fn check_bucket_access(&self, bucket: &GarageBucket) -> Result<(), Problem> {
         self.check_grant(bucket, ToKind::GarageCluster, &bucket.cluster())?;
         self.check_pinned_id(bucket)?;
         let Some(id) = bucket.pinned_id().or(bucket.id()) else { return Ok(()) };
@@ -188,13 +188,8 @@ impl Catalog {
         Err(Problem::new(Rule::B4, "bucketId", &message))
     }
 
-    /// B5 for a bucket.
-    pub fn check_bucket_owner(&self, bucket: &GarageBucket, id: &str) -> Result<(), Problem> {
-        bucket.check_owner(self.bucket_with_id(&bucket.cluster(), id))
-    }
-
     /// B5 for a key.
-    pub fn check_key_owner(&self, key: &GarageKey, id: &str) -> Result<(), Problem> {
+    pub(crate) fn check_key_owner(&self, key: &GarageKey, id: &str) -> Result<(), Problem> {
         key.check_owner(self.key_with_id(&key.cluster(), id))
     }
 

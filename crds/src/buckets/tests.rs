@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::admission::Admission;
 use super::*;
 
 const ID: &str = "1f6159cb4aa8302f335cf567d8bb036a27d87fe2ddedccd803bc7f3028930299";

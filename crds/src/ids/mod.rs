@@ -136,7 +136,7 @@ impl fmt::Display for Quoted<'_> {
 }
 
 /// Shows a value in full, for messages that ask the user to copy it.
-pub struct Whole<'a>(pub &'a str);
+pub(crate) struct Whole<'a>(pub &'a str);
 
 impl fmt::Display for Whole<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -28,7 +28,8 @@ mod support;
 mod tests;
 
 pub use kustomize::KUSTOMIZATION_FILES;
-pub use report::{Finding, Outcome, Report, Severity, Unchecked};
+pub(crate) use report::Unchecked;
+pub use report::{Finding, Outcome, Report, Severity};
 pub use source::{Origin, Source};
 
 use crate::buckets::{Catalog, Needs};

@@ -74,16 +74,9 @@ pub struct Report {
 }
 
 impl Report {
-    /// Adds the report of another file.
-    pub fn merge(&mut self, other: Self) {
-        self.documents += other.documents;
-        self.objects += other.objects;
-        self.findings.extend(other.findings);
-        self.unchecked.extend(other.unchecked);
-    }
-
     /// Whether anything was found that would be refused.
-    pub fn failed(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn failed(&self) -> bool {
         self.findings.iter().any(|f| f.severity == Severity::Error)
     }
 

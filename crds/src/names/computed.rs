@@ -52,7 +52,7 @@ impl ClusterId {
     }
 
     /// What the activation label of every pool of this GarageCluster begins with.
-    pub fn activation_label_prefix(&self) -> String {
+    pub(crate) fn activation_label_prefix(&self) -> String {
         let scope = h16(&format!("{}/{}/{}", self.namespace, self.name, self.uid));
         format!("{PREFIX}gc-{scope}-node-local-pool-")
     }
@@ -78,7 +78,7 @@ impl ClusterId {
     }
 
     /// The tag `cluster-uid:<uid>`.
-    pub fn cluster_uid_tag(&self) -> String {
+    pub(crate) fn cluster_uid_tag(&self) -> String {
         format!("{}{}", tag::CLUSTER_UID, self.uid)
     }
 
@@ -138,18 +138,6 @@ impl ClusterId {
 /// The token of a DaemonSet after its creation.
 pub fn workload_token(daemon_set_uid: &str) -> String {
     format!("workload-{}", h32(daemon_set_uid))
-}
-
-/// The token of a DaemonSet after a membership removal. `removed` are the Kubernetes Node names that went, in any order.
-pub fn membership_token<'a>(
-    daemon_set_uid: &str,
-    previous_token: &str,
-    removed: impl IntoIterator<Item = &'a str>,
-) -> String {
-    let mut removed: Vec<&str> = removed.into_iter().collect();
-    removed.sort_unstable();
-    let target = h32(&removed.join("\0"));
-    format!("membership-{}", h32(&format!("{daemon_set_uid}\0{previous_token}\0{target}")))
 }
 
 /// Whether an activation label value is one of the full operator's fences and no token.
@@ -232,14 +220,6 @@ mod tests {
         let token = workload_token("7d9a1f34-52c8-4e0b-9a67-3c1b2d4e5f60");
         assert_eq!(token, "workload-b3c96c765129f7ca88d39d5d8ec7127e");
         assert_eq!(h32("kn-3"), "c6720ee09d32f7992dfb9ec9cf6cc777");
-        let after = membership_token("7d9a1f34-52c8-4e0b-9a67-3c1b2d4e5f60", &token, ["kn-3"]);
-        assert_eq!(after, "membership-8963b816e1cab46e108620539f5cd2c2");
-    }
-
-    #[test]
-    fn a_membership_token_does_not_depend_on_the_order_of_the_removed() {
-        let token = |names: [&str; 2]| membership_token("u", "t", names);
-        assert_eq!(token(["kn-2", "kn-3"]), token(["kn-3", "kn-2"]));
     }
 
     #[test]

@@ -8,13 +8,14 @@ mod computed;
 mod config;
 pub mod previous;
 
-pub use claim::{ClaimError, HostPathClaim, clean_path, overlap};
+pub use claim::{HostPathClaim, clean_path, overlap};
 pub use computed::{
     ClusterId, daemon_set_name, garage_node_name, h16, h32, is_fence, kubernetes_node_label_value,
-    membership_token, sha256_hex, workload_token,
+    sha256_hex, workload_token,
 };
+pub(crate) use config::DiskLayoutPath;
 pub use config::{
-    DiskLayout, DiskLayoutPath, StaticCredential, config_hash, config_hash_with_token, parse_rpc_secret,
+    DiskLayout, StaticCredential, config_hash, config_hash_with_token, parse_rpc_secret,
     pool_config_base_name, pool_config_name, rpc_fingerprint, shared_config_name, static_credentials_name,
     static_credentials_revision,
 };
@@ -39,7 +40,7 @@ pub fn is_taken_over_by_flux(manager: &str) -> bool {
 }
 
 /// The kind of ours that a misspelled one may mean. Another operator of this group may have kinds of its own.
-pub fn meant_kind(written: &str) -> Option<&'static str> {
+pub(crate) fn meant_kind(written: &str) -> Option<&'static str> {
     let ours = ["GarageCluster", "GarageNode"];
     let near = |known: &str| known.eq_ignore_ascii_case(written) || strsim::levenshtein(known, written) <= 2;
     ours.into_iter().find(|known| *known != written && near(known))
@@ -146,9 +147,9 @@ pub mod annotation {
             STATIC_CREDENTIALS_SOURCES = "static-credentials-sources";
         }
         /// The component of [`V1BETA2_ONLY`] that says that a gateway tier is carried.
-        pub const GATEWAY_TIER_PRESENT: &str = "gateway-tier-present";
+        pub(crate) const GATEWAY_TIER_PRESENT: &str = "gateway-tier-present";
         /// The component of [`V1BETA2_ONLY`] that says that node-local pools are carried.
-        pub const NODE_LOCAL_POOLS_PRESENT: &str = "node-local-pools-present";
+        pub(crate) const NODE_LOCAL_POOLS_PRESENT: &str = "node-local-pools-present";
     }
 
     /// On the Secret with the webhooks' certificate authority.
@@ -317,7 +318,7 @@ pub mod fence {
     /// A DaemonSet is born with it.
     pub const ADOPTION_FENCED: &str = "rollout-adoption-fenced";
     /// A Node in quarantine.
-    pub const ADOPTION_QUARANTINE: &str = "rollout-adoption-quarantine";
+    pub(crate) const ADOPTION_QUARANTINE: &str = "rollout-adoption-quarantine";
     /// The token of old releases; also what a DaemonSet without the value annotation means.
     pub const OLD_TOKEN: &str = "true";
 }
@@ -349,11 +350,11 @@ pub mod tag {
 /// Names of Flux, which applies objects from Git.
 pub mod flux {
     /// Manager of the fields that it applies from a Kustomization.
-    pub const KUSTOMIZE_CONTROLLER: &str = "kustomize-controller";
+    pub(crate) const KUSTOMIZE_CONTROLLER: &str = "kustomize-controller";
     /// Manager of the fields that it applies from a Helm chart.
-    pub const HELM_CONTROLLER: &str = "helm-controller";
+    pub(crate) const HELM_CONTROLLER: &str = "helm-controller";
     /// A label or annotation on an object. `Merge` preserves the fields of other managers.
-    pub const SSA: &str = "kustomize.toolkit.fluxcd.io/ssa";
+    pub(crate) const SSA: &str = "kustomize.toolkit.fluxcd.io/ssa";
     /// Label on an object that it applies: the Kustomization's name.
     pub const KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/name";
 }

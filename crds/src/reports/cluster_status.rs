@@ -309,7 +309,7 @@ pub struct BlockError {
 impl GarageClusterStatus {
     /// Names the status field that shows another operator's operation on the layout. A drain or a rollout is active while it is
     /// present, and a factor migration until its phase is final. An unknown shape counts as active.
-    pub fn external_operation(&self) -> Option<&'static str> {
+    pub(crate) fn external_operation(&self) -> Option<&'static str> {
         let ended = |migration: &Value| {
             matches!(migration.get("phase").and_then(Value::as_str), Some("Completed" | "Failed"))
         };

@@ -10,7 +10,7 @@ const DAY: i64 = 86_400;
 /// Garage begins a scrub 25 to 35 days after the last one has ended. This leaves ten days for the scrub itself.
 pub const SCRUB_OVERDUE_DAYS: i64 = 45;
 /// For how long corrupt blocks count as a current fault. Garage's counts cannot be reset.
-pub const RECENT_CORRUPTION_DAYS: i64 = 7;
+pub(crate) const RECENT_CORRUPTION_DAYS: i64 = 7;
 /// The name of the worker that scrubs.
 pub const SCRUB_WORKER: &str = "Block scrub worker";
 /// The share of a file system from which its usage is reported.

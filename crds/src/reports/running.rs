@@ -67,7 +67,7 @@ impl RunningConfig {
 
 impl Difference {
     /// The spec field.
-    pub const fn field(&self) -> &'static str {
+    pub(crate) const fn field(&self) -> &'static str {
         match self.setting {
             Setting::Engine => "spec.database.engine",
             Setting::Factor => "spec.replication.factor",
@@ -75,7 +75,7 @@ impl Difference {
     }
 
     /// What happens to a member that starts with the requested value.
-    pub const fn consequence(&self) -> &'static str {
+    pub(crate) const fn consequence(&self) -> &'static str {
         match self.setting {
             Setting::Engine => "a member that restarts with it opens an empty database",
             Setting::Factor => "Garage exits when it meets another factor",
@@ -83,7 +83,7 @@ impl Difference {
     }
 
     /// What the administrator must do before any member starts with the requested value.
-    pub const fn preparation(&self) -> &'static str {
+    pub(crate) const fn preparation(&self) -> &'static str {
         match self.setting {
             Setting::Engine => "convert each database with `garage convert-db` before its Pod restarts",
             Setting::Factor => "follow Garage's procedure for changing the replication factor",
@@ -122,7 +122,7 @@ impl Difference {
     }
 
     /// The warning for a change that `OnDelete` permits.
-    pub fn warning(&self) -> String {
+    pub(crate) fn warning(&self) -> String {
         format!(
             "{} changes from {} to {}, and {}: {}. With updateStrategy OnDelete every new Pod takes the new value, also \
              after an eviction, a Node shutdown or the release of a hold",

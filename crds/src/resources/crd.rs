@@ -42,7 +42,7 @@ pub struct ConversionService {
 }
 
 /// Path of the conversion webhook.
-pub const CONVERT_PATH: &str = "/convert";
+pub(crate) const CONVERT_PATH: &str = "/convert";
 
 /// All definitions. Without a conversion service, the GarageCluster has no conversion stanza. Server-side apply then preserves
 /// the one in the cluster, including an injected CA bundle (the API server rejects strategy `None` with a bundle). If the
@@ -210,7 +210,7 @@ pub fn garage_node() -> Result<CustomResourceDefinition, CrdError> {
 }
 
 /// `garagebuckets.garage.rajsingh.info`.
-pub fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
+pub(crate) fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
     let columns = [
         column("Cluster", "string", ".spec.clusterRef.name"),
         column("Alias", "string", ".status.globalAlias"),
@@ -228,7 +228,7 @@ pub fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
 }
 
 /// `garagekeys.garage.rajsingh.info`.
-pub fn garage_key() -> Result<CustomResourceDefinition, CrdError> {
+pub(crate) fn garage_key() -> Result<CustomResourceDefinition, CrdError> {
     let columns = [
         column("Cluster", "string", ".spec.clusterRef.name"),
         column("AccessKeyID", "string", ".status.accessKeyId"),
@@ -243,7 +243,7 @@ pub fn garage_key() -> Result<CustomResourceDefinition, CrdError> {
 }
 
 /// `garagereferencegrants.garage.rajsingh.info`.
-pub fn garage_reference_grant() -> Result<CustomResourceDefinition, CrdError> {
+pub(crate) fn garage_reference_grant() -> Result<CustomResourceDefinition, CrdError> {
     let columns = [condition_column("InUse", "InUse", "status"), age()];
     let description = "Allows buckets and keys in other namespaces to refer to objects in this one.";
     let version = stored_v1beta1(&buckets::GarageReferenceGrant::crd(), description, &columns)?;

@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::json;
 
 /// Any object.
-pub fn object(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
@@ -16,7 +16,7 @@ pub(crate) fn objects(generator: &mut SchemaGenerator) -> Schema {
 }
 
 /// A core type of Kubernetes, without its descriptions: they would make the definition larger than Kubernetes takes.
-pub fn core<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+pub(crate) fn core<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     without_descriptions(T::json_schema(generator))
 }
 
@@ -36,12 +36,12 @@ impl Transform for RemoveDescriptions {
 }
 
 /// Containers of a user's own. Their whole schema would make the definition larger than etcd takes, in each of its places.
-pub fn containers(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn containers(_: &mut SchemaGenerator) -> Schema {
     named(16)
 }
 
 /// Volumes of a user's own.
-pub fn volumes(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn volumes(_: &mut SchemaGenerator) -> Schema {
     named(32)
 }
 
@@ -61,12 +61,12 @@ fn named(most: usize) -> Schema {
 }
 
 /// A number or a percentage.
-pub fn int_or_string(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn int_or_string(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "anyOf": [{ "type": "integer" }, { "type": "string" }], "x-kubernetes-int-or-string": true })
 }
 
 /// A Kubernetes label selector.
-pub fn label_selector(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn label_selector(_: &mut SchemaGenerator) -> Schema {
     let strings =
         json!({ "type": "array", "items": { "type": "string" }, "x-kubernetes-list-type": "atomic" });
     json_schema!({
@@ -92,7 +92,7 @@ pub fn label_selector(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Conditions of an object.
-pub fn conditions(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "x-kubernetes-list-type": "map",
@@ -122,11 +122,11 @@ pub fn conditions(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// A map of counters.
-pub fn counters(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn counters(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "additionalProperties": { "type": "integer", "format": "int64" } })
 }
 
 /// A map of `T`, whatever its keys: a structural schema cannot describe keys.
-pub fn map_of<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+pub(crate) fn map_of<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "additionalProperties": generator.subschema_for::<T>() })
 }

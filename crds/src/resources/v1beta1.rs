@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use crate::reports::status::GarageClusterStatus;
+pub(crate) use crate::reports::status::GarageClusterStatus;
 use crate::resources::schema;
-pub use crate::resources::spec::*;
+pub(crate) use crate::resources::spec::*;
 use crate::text::lenient;
 
 /// The desired state of a GarageCluster with a single tier.
@@ -20,7 +20,7 @@ use crate::text::lenient;
     "rule": "(has(self.gateway) && self.gateway) == has(self.connectTo)",
     "message": "gateway: true and connectTo must be set together"
 }]))]
-pub struct GarageClusterSpec {
+pub(crate) struct GarageClusterSpec {
     /// The Garage container image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -142,7 +142,7 @@ pub struct GarageClusterSpec {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct StorageSpec {
+pub(crate) struct StorageSpec {
     /// Metadata volume.
     pub metadata: Option<VolumeSpec>,
     /// Data volume.

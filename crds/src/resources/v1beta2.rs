@@ -245,7 +245,7 @@ pub struct PoolDataPath {
 
 impl PoolDataPath {
     /// The required type of the host path. Defaults to `Directory`.
-    pub fn effective_type(&self) -> HostPathType {
+    pub(crate) fn effective_type(&self) -> HostPathType {
         self.host_path_type.unwrap_or_default()
     }
 }
@@ -317,7 +317,7 @@ pub struct GatewayTier {
 
 impl StorageTier {
     /// Nodes of the default group where nothing is written: not zero.
-    pub const DEFAULT_REPLICAS: i32 = 3;
+    pub(crate) const DEFAULT_REPLICAS: i32 = 3;
 
     /// Nodes of the default group. Defaults to 3.
     pub fn effective_replicas(&self) -> i32 {

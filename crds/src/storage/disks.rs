@@ -98,7 +98,7 @@ pub fn moves(old: &DiskLayout, new: &DiskLayout) -> Vec<DiskMove> {
 }
 
 /// Data directories that Garage only read and that go with a change: blocks that are still there go with them.
-pub fn retired<'a>(old: &'a DiskLayout, new: &DiskLayout) -> Vec<&'a DiskLayoutPath> {
+pub(crate) fn retired<'a>(old: &'a DiskLayout, new: &DiskLayout) -> Vec<&'a DiskLayoutPath> {
     let stays = |was: &DiskLayoutPath| new.data_paths().iter().any(|is| is.path == was.path);
     old.data_paths().iter().filter(|was| was.read_only && !stays(was)).collect()
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// A string that borrows from the JSON where it holds no escape. A `Cow` that is a key or within an `Option` does not: serde
 /// copies it, whatever the field's attribute says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
+pub(crate) struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 impl std::ops::Deref for Text<'_> {
     type Target = str;

@@ -2,7 +2,7 @@
 
 pub mod encoding;
 pub mod json;
-pub mod lenient;
+pub(crate) mod lenient;
 pub mod list;
 pub mod manifest;
 pub mod shell;

@@ -46,10 +46,10 @@ pub(crate) use about::{About, Findings, Refused, ascii};
 pub(crate) use federation::federation_slips;
 pub use federation::{external_node_warning, site_of_external_node};
 pub use flux::takes_back;
-pub use rebuild::Progress as RebuildProgress;
+pub(crate) use rebuild::Progress as RebuildProgress;
 pub use removal::StoredSite;
 pub(crate) use resources::unit_slips;
-pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
+pub use view::{Annotations, ClusterView, NodeView, Service, Unreadable};
 
 use crate::ids::MemberName;
 use crate::names::annotation::node::RECOVERY_PIN;

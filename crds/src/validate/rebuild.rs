@@ -31,21 +31,6 @@ impl ClusterView<'_> {
         Remedies::new(self.factor, &self.consistency_mode, self.running.as_ref(), is_federated)
             .with_group(group::group_size(self) > 0)
     }
-
-    /// The state of its rolling rebuild.
-    pub fn rebuild(&self) -> State {
-        state(self, self)
-    }
-
-    /// Whether a rebuild is requested and not paused, or a member is in the middle of its turn.
-    pub fn rebuild_under_way(&self) -> bool {
-        self.rebuild().is_under_way()
-    }
-
-    /// The engine of a member that does not run that of the spec.
-    pub fn other_engine(&self) -> Option<&str> {
-        self.running.as_ref().map(|running| &*running.database_engine).filter(|engine| *engine != self.engine)
-    }
 }
 
 /// The state after an update. The status is that of the stored object.

@@ -160,12 +160,12 @@ pub struct Service {
 
 impl Service {
     /// Whether it is in a final phase: `InService` or `Completed`.
-    pub fn is_finished(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         matches!(self.phase.as_str(), "InService" | "Completed")
     }
 
     /// Whether a replacement is between its layout version and its last pin (V7). An unknown phase counts.
-    pub fn is_mid_way(&self) -> bool {
+    pub(crate) fn is_mid_way(&self) -> bool {
         self.operation == "ReplaceIdentity" && !matches!(self.phase.as_str(), "Waiting" | "Completed")
     }
 
@@ -181,7 +181,7 @@ impl Service {
     }
 
     /// The member, as messages write it.
-    pub fn member_name(&self) -> String {
+    pub(crate) fn member_name(&self) -> String {
         if self.pool.is_empty() {
             return self.kubernetes_node.clone();
         }
@@ -287,7 +287,7 @@ pub struct ClusterView<'a> {
 
 impl ClusterView<'_> {
     /// Whether the spec asks for members on claims: a default group, or hand-written GarageNodes.
-    pub const fn declares_claims(&self) -> bool {
+    pub(crate) const fn declares_claims(&self) -> bool {
         self.storage && (self.replicas > 0 || self.manual)
     }
 }

@@ -61,7 +61,7 @@ rpc_request_counter{rpc_endpoint="garage_rpc/system.rs/SystemRpc",to="1111111111
 "#;
 
 /// Serves `clusters` sites of `nodes` nodes each, until standard input ends.
-pub fn serve(clusters: usize, nodes: usize) {
+pub(crate) fn serve(clusters: usize, nodes: usize) {
     // An unexpected request must fail the benchmark. A panic would end only its connection, which the reconciler tolerates.
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("{panic}");

@@ -9,13 +9,13 @@ use holdfast_reconciler::testing::sim::observe::{ReadFault, observe};
 use holdfast_reconciler::testing::sim::world::time;
 use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};
 
-pub struct Site {
+pub(crate) struct Site {
     world: World,
     seen: GarageView,
 }
 
 impl Site {
-    pub fn of(nodes: usize) -> Self {
+    pub(crate) fn of(nodes: usize) -> Self {
         let mut world = World::new(Garage::new(7, GarageVersion::V250, nodes, 0), SiteRole::Unset);
         world.request("one");
         for _ in 0..100_000 {
@@ -31,7 +31,7 @@ impl Site {
     }
 
     /// What a reconcile decides from it.
-    pub fn step(&self) -> ProofDecision {
+    pub(crate) fn step(&self) -> ProofDecision {
         let World { site, stored, settings, garage, .. } = &self.world;
         proof::step(black_box(site), black_box(&self.seen), stored.as_ref(), time(garage.now + 30), settings)
     }

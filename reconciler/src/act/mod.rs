@@ -22,17 +22,19 @@ pub(crate) use events::NewEvent;
 #[cfg(test)]
 pub(crate) use garage::perform as perform_on_garage;
 pub use garage::{CallFailure, GarageCalls};
-pub use object::{Kind, Object, PatchBuilder, Target, pointer};
+pub(crate) use object::PatchBuilder;
+pub use object::{Kind, Object, Target};
 
+pub use crate::garage::RepairKind;
+pub(crate) use crate::garage::same_role;
 use crate::garage::{Layout, LayoutParameters, StagedChange};
-pub use crate::garage::{RepairKind, same_role};
 
 /// The field manager of every write, and the reporter of every event.
-pub const FIELD_MANAGER: &str = "garage-holdfast";
+pub(crate) const FIELD_MANAGER: &str = "garage-holdfast";
 
 /// The time limit of one action, enough for a read and a write on an overloaded Garage. It must be below the minimum remaining
 /// time of a renewed lease (15 s, renewed every 2 s within 4 s), or the leader would never act.
-pub const DEADLINE: Duration = Duration::from_secs(9);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(9);
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq)]
@@ -230,7 +232,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Whether it was done.
-    pub const fn executed(&self) -> bool {
+    pub(crate) const fn executed(&self) -> bool {
         matches!(self, Self::Executed(_))
     }
 }
@@ -282,7 +284,7 @@ pub enum Refusal {
 }
 
 /// What [`perform`] needs.
-pub struct Clients<G> {
+pub(crate) struct Clients<G> {
     /// Kubernetes.
     pub kube: kube::Client,
     /// Garage.
@@ -290,7 +292,7 @@ pub struct Clients<G> {
 }
 
 /// Performs one action within [`DEADLINE`].
-pub async fn perform<G: GarageCalls>(action: &Action, clients: &Clients<G>) -> Outcome {
+pub(crate) async fn perform<G: GarageCalls>(action: &Action, clients: &Clients<G>) -> Outcome {
     let work = async {
         match action {
             Action::Create(object) => kubernetes::create(&clients.kube, object).await,
@@ -322,14 +324,14 @@ pub async fn perform<G: GarageCalls>(action: &Action, clients: &Clients<G>) -> O
 
 /// Whether exactly the expected changes are staged, in any order. Another writer's removal of an ID without a role changes
 /// nothing, but still prevents an apply.
-pub fn is_exactly_staged(layout: &Layout, expected: &[StagedChange]) -> bool {
+pub(crate) fn is_exactly_staged(layout: &Layout, expected: &[StagedChange]) -> bool {
     layout.staged_parameters.is_none()
         && layout.staged.len() == expected.len()
         && expected.iter().all(|change| layout.staged.iter().any(|have| same_change(have, change)))
 }
 
 /// Whether the roles of `layout` reflect `changes`.
-pub fn roles_hold(layout: &Layout, changes: &[StagedChange]) -> bool {
+pub(crate) fn roles_hold(layout: &Layout, changes: &[StagedChange]) -> bool {
     changes.iter().all(|change| match (&change.role, layout.roles.get(&change.id)) {
         (None, None) => true,
         (Some(wanted), Some(role)) => same_role(wanted, role),
@@ -338,7 +340,7 @@ pub fn roles_hold(layout: &Layout, changes: &[StagedChange]) -> bool {
 }
 
 /// The same node and the same role.
-pub fn same_change(a: &StagedChange, b: &StagedChange) -> bool {
+pub(crate) fn same_change(a: &StagedChange, b: &StagedChange) -> bool {
     a.id == b.id
         && match (&a.role, &b.role) {
             (Some(a), Some(b)) => same_role(a, b),

@@ -75,7 +75,7 @@ impl Kind {
     }
 
     /// The plural of the kind, as in the API's paths.
-    pub const fn plural(self) -> &'static str {
+    pub(crate) const fn plural(self) -> &'static str {
         match self {
             Self::GarageCluster => "garageclusters",
             Self::GarageNode => "garagenodes",
@@ -93,7 +93,7 @@ impl Kind {
     }
 
     /// What kube's dynamic API needs.
-    pub fn api_resource(self) -> ApiResource {
+    pub(crate) fn api_resource(self) -> ApiResource {
         let api_version = self.api_version();
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         ApiResource {
@@ -119,12 +119,12 @@ pub struct Target {
 
 impl Target {
     /// A namespaced object.
-    pub fn namespaced(kind: Kind, namespace: &str, name: &str) -> Self {
+    pub(crate) fn namespaced(kind: Kind, namespace: &str, name: &str) -> Self {
         Self { kind, namespace: Some(namespace.to_owned()), name: name.to_owned() }
     }
 
     /// A Kubernetes Node.
-    pub fn node(name: &str) -> Self {
+    pub(crate) fn node(name: &str) -> Self {
         Self { kind: Kind::Node, namespace: None, name: name.to_owned() }
     }
 }
@@ -162,7 +162,7 @@ impl Object {
     }
 
     /// Its kind, namespace and name.
-    pub fn target(&self) -> Target {
+    pub(crate) fn target(&self) -> Target {
         let field = |name: &str| self.value["metadata"][name].as_str().map(str::to_owned);
         Target { kind: self.kind, namespace: field("namespace"), name: field("name").unwrap_or_default() }
     }
@@ -179,51 +179,63 @@ impl fmt::Debug for Object {
 }
 
 /// A JSON pointer from its segments; `/` and `~` in a segment are escaped.
-pub fn pointer<'a>(segments: impl IntoIterator<Item = &'a str>) -> PointerBuf {
+pub(crate) fn pointer<'a>(segments: impl IntoIterator<Item = &'a str>) -> PointerBuf {
     PointerBuf::from_tokens(segments)
 }
 
 /// Builds a JSON patch. Preconditions are `test` operations, so a patch that loses a race fails as a whole.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct PatchBuilder(Vec<PatchOperation>);
+pub(crate) struct PatchBuilder(Vec<PatchOperation>);
 
 impl PatchBuilder {
     /// An empty patch.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// The patch goes through only if the value at `path` is exactly this.
     #[must_use]
-    pub fn test<'a>(mut self, path: impl IntoIterator<Item = &'a str>, value: impl Into<Value>) -> Self {
+    pub(crate) fn test<'a>(
+        mut self,
+        path: impl IntoIterator<Item = &'a str>,
+        value: impl Into<Value>,
+    ) -> Self {
         self.0.push(PatchOperation::Test(TestOperation { path: pointer(path), value: value.into() }));
         self
     }
 
     /// Sets a member of an object, whether or not it is there.
     #[must_use]
-    pub fn add<'a>(mut self, path: impl IntoIterator<Item = &'a str>, value: impl Into<Value>) -> Self {
+    pub(crate) fn add<'a>(
+        mut self,
+        path: impl IntoIterator<Item = &'a str>,
+        value: impl Into<Value>,
+    ) -> Self {
         self.0.push(PatchOperation::Add(AddOperation { path: pointer(path), value: value.into() }));
         self
     }
 
     /// Replaces what is there.
     #[must_use]
-    pub fn replace<'a>(mut self, path: impl IntoIterator<Item = &'a str>, value: impl Into<Value>) -> Self {
+    pub(crate) fn replace<'a>(
+        mut self,
+        path: impl IntoIterator<Item = &'a str>,
+        value: impl Into<Value>,
+    ) -> Self {
         self.0.push(PatchOperation::Replace(ReplaceOperation { path: pointer(path), value: value.into() }));
         self
     }
 
     /// Removes what is there.
     #[must_use]
-    pub fn remove<'a>(mut self, path: impl IntoIterator<Item = &'a str>) -> Self {
+    pub(crate) fn remove<'a>(mut self, path: impl IntoIterator<Item = &'a str>) -> Self {
         self.0.push(PatchOperation::Remove(RemoveOperation { path: pointer(path) }));
         self
     }
 
     /// Makes `metadata.labels` or `metadata.annotations` where the object has none.
     #[must_use]
-    pub fn ensure_map(self, map: &str, exists: bool) -> Self {
+    pub(crate) fn ensure_map(self, map: &str, exists: bool) -> Self {
         if exists { self } else { self.add(["metadata", map], serde_json::json!({})) }
     }
 
@@ -231,7 +243,13 @@ impl PatchBuilder {
     /// entry that is there is tested; an absent one needs [`Self::unchanged`], since JSON patch
     /// cannot test for absence.
     #[must_use]
-    pub fn set_entry(self, map: &str, key: &str, current: Option<&str>, value: impl Into<Value>) -> Self {
+    pub(crate) fn set_entry(
+        self,
+        map: &str,
+        key: &str,
+        current: Option<&str>,
+        value: impl Into<Value>,
+    ) -> Self {
         match current {
             Some(old) => self.test(["metadata", map, key], old).replace(["metadata", map, key], value),
             None => self.add(["metadata", map, key], value),
@@ -240,17 +258,12 @@ impl PatchBuilder {
 
     /// The patch goes through only on the object with this UID and resource version.
     #[must_use]
-    pub fn unchanged(self, uid: &str, resource_version: &str) -> Self {
+    pub(crate) fn unchanged(self, uid: &str, resource_version: &str) -> Self {
         self.test(["metadata", "uid"], uid).test(["metadata", "resourceVersion"], resource_version)
     }
 
-    /// Whether it does nothing.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// The finished patch.
-    pub fn build(self) -> Patch {
+    pub(crate) fn build(self) -> Patch {
         Patch(self.0)
     }
 }

@@ -81,7 +81,7 @@ impl Declared {
 }
 
 /// Reverts the parts of the spec that would lose data, and reports them.
-pub fn keep(
+pub(crate) fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
     records: &BTreeMap<MemberName, Record>,

@@ -19,7 +19,7 @@ use crate::site::updates::image::{self, is_before, newest};
 use crate::site::updates::upgrade::is_waived;
 
 /// Gives each workload its image, and says where that is not the one that the spec names.
-pub fn keep(
+pub(crate) fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
     records: &BTreeMap<MemberName, Record>,

@@ -30,16 +30,16 @@ pub(crate) mod trial_pod;
 
 use holdfast_crds::ids::MemberName;
 
-pub use claims::rebuild::awaits_new_templates;
+pub(crate) use claims::rebuild::awaits_new_templates;
 pub(crate) use claims::rebuild::is_outdated_claim;
-pub use claims::render::empty_claim;
+pub(crate) use claims::render::empty_claim;
 pub(crate) use claims::{gateway, gateway_group};
-pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};
 pub(crate) use live::{LiveObjects, LiveState, Machine};
 pub(crate) use member::{MemberBackend, OutdatedDisks, Retirement, Succession, Words};
 pub(crate) use members::{Members, SiteState, with_site};
-pub use pins::{Pins, Write};
+pub(crate) use pins::Pins;
+pub use pins::Write;
 pub(crate) use switch::{Start, Switch};
 
 /// The member with this name, as its backend describes it.

@@ -14,7 +14,7 @@ const LONGEST: usize = 1200;
 
 /// The object that is deleted before the new one is created, and whose share of a quota the new one therefore gets.
 #[derive(Debug, Clone, Copy)]
-pub enum Freed<'a> {
+pub(crate) enum Freed<'a> {
     /// There is none.
     Nothing,
     /// A Pod with this spec.
@@ -26,7 +26,7 @@ pub enum Freed<'a> {
 /// Why the API server would refuse the object. `None` if it would admit it, and also if the error does not tell.
 ///
 /// The API server looks for an object of the same name only after admission, so a conflict means that the object was admitted.
-pub fn refusal(error: &kube::Error, freed: Freed<'_>) -> Option<String> {
+pub(crate) fn refusal(error: &kube::Error, freed: Freed<'_>) -> Option<String> {
     let kube::Error::Api(status) = error else { return None };
     let message = status.message.as_str();
     let is_refused = if message.starts_with("admission webhook") {

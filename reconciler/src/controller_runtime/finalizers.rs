@@ -6,7 +6,7 @@ use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER};
 const AUTOMATIC: [&str; 4] = ["foregroundDeletion", "orphan", DELETE_CLAIMS_FINALIZER, GATEWAYS_FINALIZER];
 
 /// Which finalizer holds up a deletion, and how it ends where nobody is left who would; `None`: none of another operator.
-pub fn waits_for(kind: &str, namespace: &str, name: &str, finalizers: &[String]) -> Option<String> {
+pub(crate) fn waits_for(kind: &str, namespace: &str, name: &str, finalizers: &[String]) -> Option<String> {
     let first = finalizers.iter().find(|finalizer| !AUTOMATIC.contains(&finalizer.as_str()))?;
     Some(format!(
         "its deletion waits for the finalizer {first}, which the operator that set it must remove. If that \

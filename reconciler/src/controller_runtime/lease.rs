@@ -43,7 +43,7 @@ impl Default for Timing {
 
 /// The Lease as last read, with the moment (of our own clock) at which it was first seen like this.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Seen {
+pub(crate) struct Seen {
     /// `spec.holderIdentity`; empty and absent are the same.
     pub holder: Option<String>,
     /// `metadata.resourceVersion`: any write of the Lease changes it.
@@ -56,7 +56,7 @@ pub struct Seen {
 
 /// What to do about the Lease now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Decision {
+pub(crate) enum Decision {
     /// There is none: create it with us as holder.
     Create,
     /// It is ours: write a new renew time.
@@ -68,7 +68,7 @@ pub enum Decision {
 }
 
 /// Decides what to do with the observed Lease. `now` uses the same clock as [`Seen::since`].
-pub fn decide(seen: Option<&Seen>, me: &str, now: Duration) -> Decision {
+pub(crate) fn decide(seen: Option<&Seen>, me: &str, now: Duration) -> Decision {
     match seen {
         None => Decision::Create,
         Some(Seen { holder: None, .. }) => Decision::TakeOver,
@@ -165,7 +165,7 @@ pub struct Leadership {
 
 impl Leadership {
     /// Whether a write that ends within `deadline` may begin now.
-    pub fn may_write(&self, deadline: Duration) -> bool {
+    pub(crate) fn may_write(&self, deadline: Duration) -> bool {
         ends_in_time(self.start.elapsed(), deadline, self.until.load(Ordering::Acquire))
     }
 
@@ -175,13 +175,14 @@ impl Leadership {
     }
 
     /// Resolves when leadership was gained; also when it is there already.
-    pub async fn gained(&mut self) {
+    pub(crate) async fn gained(&mut self) {
         // The sender lives in `run`; when that ended, so does the process.
         let _ = self.changed.wait_for(|leads| *leads).await;
     }
 
-    /// Leadership without an election, for tests and offline tools.
-    pub fn always() -> Self {
+    /// Leadership without an election, for tests and benchmarks.
+    #[cfg(any(test, feature = "simulation"))]
+    pub(crate) fn always() -> Self {
         let (_, changed) = watch::channel(true);
         Self { start: Instant::now(), until: Arc::new(AtomicU64::new(u64::MAX)), changed }
     }

@@ -1,7 +1,7 @@
 //! What any Kubernetes controller needs: leader election, a checked clock, requeue intervals, finalizers, status merges, spans and
 //! the meaning of a dry run. Nothing here knows about Garage.
 
-pub mod admission;
+pub(crate) mod admission;
 pub(crate) mod api_read;
 pub mod clock;
 pub(crate) mod finalizers;

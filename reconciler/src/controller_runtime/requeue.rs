@@ -8,4 +8,4 @@ pub const ACTIVE: Duration = Duration::from_secs(5);
 /// After an action: soon enough to see what became of it.
 pub const AFTER_ACTION: Duration = Duration::from_secs(2);
 /// When the next reconcile can continue immediately: a phase was just stored, or a process was just introduced to its peers.
-pub const AT_ONCE: Duration = Duration::from_millis(200);
+pub(crate) const AT_ONCE: Duration = Duration::from_millis(200);

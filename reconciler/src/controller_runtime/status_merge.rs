@@ -31,7 +31,7 @@ pub(crate) fn replacing(have: &Value, wanted: &Value) -> Value {
 
 /// The list of conditions with `set` put in by their types and `removed` taken out, all others as they are.
 /// `lastTransitionTime` moves only when a status changes.
-pub fn merge_conditions(
+pub(crate) fn merge_conditions(
     have: &Value,
     set: &[(&str, &Condition)],
     removed: &[&str],
@@ -73,6 +73,6 @@ fn same_condition(a: &Value, b: &Value) -> bool {
 }
 
 /// RFC 3339 in whole seconds.
-pub fn whole(time: Timestamp) -> String {
+pub(crate) fn whole(time: Timestamp) -> String {
     Timestamp::from_second(time.as_second()).unwrap_or(time).to_string()
 }

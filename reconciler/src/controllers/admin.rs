@@ -15,18 +15,9 @@ use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::kubernetes::{has_ready_condition, started_at};
 use crate::site_objects::load;
 
-/// A running Garage process of a cluster.
-#[derive(Debug, Clone)]
-pub struct RunningMember {
-    /// Its Pod, by whose labels, Node and start time a caller chooses between members.
-    pub pod: Pod,
-    /// Its Admin API, with the token that this Pod was started with.
-    pub client: garage::Client,
-}
-
 /// Why no Admin API client is available. No variant contains a token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum AdminError {
+pub(crate) enum AdminError {
     /// The Pods or a Secret could not be read.
     #[error("{0}")]
     Read(String),
@@ -40,11 +31,11 @@ pub enum AdminError {
 /// Ready Pods come first, and among them the one that has run longest. A running member may still be empty or stale:
 /// the caller decides whose answers it trusts. This reads the API server (one list, and each token Secret once) and
 /// does not call Garage.
-pub async fn admin_clients(
+pub(crate) async fn admin_clients(
     context: &Context,
     namespace: &str,
     name: &str,
-) -> Result<Vec<RunningMember>, AdminError> {
+) -> Result<Vec<garage::Client>, AdminError> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     let selector = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
     let unread =
@@ -60,8 +51,7 @@ pub async fn admin_clients(
     let secrets: BTreeMap<_, _> = secrets.into_iter().collect();
     let member = |pod: Pod| {
         let token = load::token(&secrets, &pod, load::ADMIN_TOKEN)?;
-        let client = garage::Client::new(&context.http, load::admin_address(&pod)?, token);
-        Some(RunningMember { pod, client })
+        Some(garage::Client::new(&context.http, load::admin_address(&pod)?, token))
     };
     let members: Vec<_> = pods.into_iter().filter_map(member).collect();
     if members.is_empty() { Err(AdminError::NoMember) } else { Ok(members) }
@@ -149,7 +139,7 @@ mod tests {
         let client = kube::Client::new(server, "default");
         let context = Context::new(client, Leadership::always(), ActionCounter::default()).unwrap();
         let members = admin_clients(&context, "objects", "site-a").await?;
-        Ok(members.iter().map(|member| member.client.address().to_string()).collect())
+        Ok(members.iter().map(|member| member.address().to_string()).collect())
     }
 
     const EARLY: Option<&str> = Some("2026-01-01T00:00:00Z");

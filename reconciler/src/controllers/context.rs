@@ -23,7 +23,7 @@ pub struct Context {
 /// A write was not started because the leader lease could expire before it ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the leader lease is about to expire")]
-pub struct NotLeading;
+pub(crate) struct NotLeading;
 
 impl Context {
     /// Fails if the HTTP client for Garage's Admin API cannot be created.
@@ -40,7 +40,7 @@ impl Context {
     }
 
     /// Each watched namespace, or `None` for all.
-    pub fn namespaces(&self) -> impl Iterator<Item = Option<&str>> {
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = Option<&str>> {
         self.namespaces.iter().map(|it| Some(it.as_str())).chain(self.namespaces.is_empty().then_some(None))
     }
 

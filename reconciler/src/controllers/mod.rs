@@ -7,5 +7,6 @@ pub mod buckets;
 pub mod cluster;
 mod context;
 
-pub use admin::{AdminError, RunningMember, admin_clients};
-pub use context::{ActionCounter, Context, NotLeading};
+pub(crate) use admin::admin_clients;
+pub use context::Context;
+pub(crate) use context::{ActionCounter, NotLeading};

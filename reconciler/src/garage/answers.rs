@@ -22,7 +22,7 @@ pub struct Requests {
 
 impl Requests {
     /// Milliseconds that one took on average; `None` where there was none.
-    pub fn mean(self) -> Option<u64> {
+    pub(crate) fn mean(self) -> Option<u64> {
         self.millis.checked_div(self.answered)
     }
 }
@@ -255,15 +255,15 @@ pub struct BlockErrors {
 
 impl BlockErrors {
     /// The number of block errors kept per node.
-    pub const KEPT: usize = 1000;
+    pub(crate) const KEPT: usize = 1000;
 
     /// From the resync workers' count, which includes blocks that only await deletion.
-    pub const fn counted(missing: u64) -> Self {
+    pub(crate) const fn counted(missing: u64) -> Self {
         Self { missing, deletions: 0, some: Vec::new(), listed: false }
     }
 
     /// Adds an entry of the node's list.
-    pub fn add(&mut self, block: BlockError) {
+    pub(crate) fn add(&mut self, block: BlockError) {
         if !block.is_missing() {
             self.deletions += 1;
             return;
@@ -301,7 +301,7 @@ pub struct BlockError {
 impl BlockError {
     /// Whether the node needs the block and lacks it. A block without references only awaits deletion, for which Garage asks
     /// every node that may need it, including those that are down (G15).
-    pub const fn is_missing(&self) -> bool {
+    pub(crate) const fn is_missing(&self) -> bool {
         self.refcount > 0
     }
 }
@@ -318,7 +318,7 @@ pub enum RepairKind {
 }
 
 /// Equal zone and capacity, and equal tags in any order.
-pub fn same_role(a: &Role, b: &Role) -> bool {
+pub(crate) fn same_role(a: &Role, b: &Role) -> bool {
     let sorted = |role: &Role| {
         let mut tags = role.tags.clone();
         tags.sort();

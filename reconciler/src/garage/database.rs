@@ -16,7 +16,7 @@ pub struct Database {
 impl Database {
     /// The engine's name in Garage's description of it, such as `sqlite3 v3.50.2 (using rusqlite crate)`. Library versions are left out,
     /// because they change with an upgrade.
-    pub fn engine_name(description: &str) -> Option<String> {
+    pub(crate) fn engine_name(description: &str) -> Option<String> {
         let name: String = description.chars().take_while(char::is_ascii_alphabetic).take(16).collect();
         (!name.is_empty()).then(|| name.to_ascii_lowercase())
     }

@@ -95,7 +95,7 @@ impl std::fmt::Display for StatusKind {
 impl Error {
     /// Whether the call certainly did nothing: connection refused, 4xx, `Not connected`. Everything
     /// else may have been executed, or may be later.
-    pub const fn certainly_not_executed(self) -> bool {
+    pub(crate) const fn certainly_not_executed(self) -> bool {
         match self {
             Self::Refused | Self::Tls(_) | Self::BadToken | Self::Node(Silence::NotConnected) => true,
             Self::Status { code, .. } => code >= 400 && code < 500,
@@ -104,7 +104,7 @@ impl Error {
     }
 
     /// Why the node that was asked about has no answer.
-    pub const fn silence(self) -> Silence {
+    pub(crate) const fn silence(self) -> Silence {
         match self {
             Self::Node(silence) => silence,
             Self::Timeout => Silence::TimedOut,
@@ -119,7 +119,7 @@ impl Error {
 }
 
 /// A fixed phrase for why a node did not answer.
-pub const fn silence_phrase(silence: Silence) -> &'static str {
+pub(crate) const fn silence_phrase(silence: Silence) -> &'static str {
     match silence {
         Silence::NotConnected => "not connected",
         Silence::TimedOut => "no answer in time",

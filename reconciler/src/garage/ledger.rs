@@ -17,7 +17,7 @@ const PREFIX: &str = "garage-holdfast/1";
 
 /// One statement of the ledger. No field is empty, and only `value` may contain spaces.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// `NAMESPACE/NAME` of the GarageCluster for which it was written.
     pub(crate) cluster: String,
     /// What kind of statement it is. A reader ignores the kinds that it does not know.
@@ -45,7 +45,7 @@ impl fmt::Display for Entry {
 
 /// An entry as Garage has it. A write whose answer was lost can leave the same entry twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stored {
+pub(crate) struct Stored {
     /// The ID of its token.
     pub(crate) token: String,
     /// When it was written, by the clock of the node that stored it.

@@ -21,7 +21,7 @@ pub(super) const WRITES: [&str; 2] = ["garage_block/manager.rs/Rpc", "garage_tab
 
 /// A node's failed calls since it started, by the first 16 digits of the peer's identity.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FailedCalls {
+pub(crate) struct FailedCalls {
     /// Table syncs.
     pub syncs: ByPeer,
     /// Writes (and reads of tables, which share their endpoint).
@@ -33,7 +33,7 @@ impl FailedCalls {
     ///
     /// A counter has no line before its first failure, so a page of Garage without one means none. `None`: the page
     /// lacks the names that every tested Garage has, or a line of these counters cannot be read.
-    pub fn read(page: &str) -> Option<Self> {
+    pub(crate) fn read(page: &str) -> Option<Self> {
         if !is_known_page(page) {
             return None;
         }
@@ -51,7 +51,7 @@ impl FailedCalls {
 }
 
 /// The node's S3 requests since its start. A missing metric means none, so call this only for a known page.
-pub fn requests(page: &str) -> Requests {
+pub(crate) fn requests(page: &str) -> Requests {
     let (mut answered, mut seconds, mut failed) = (0.0, 0.0, 0.0);
     for (name, line) in lines(page) {
         let sum = match name {
@@ -75,7 +75,7 @@ pub fn requests(page: &str) -> Requests {
 
 /// The blocks that a node's resync has fetched since its start, including each one that it then failed to write. Call this only
 /// for a known page.
-pub fn fetched_blocks(page: &str) -> Option<u64> {
+pub(crate) fn fetched_blocks(page: &str) -> Option<u64> {
     counter(page, "block_resync_recv_counter")
 }
 
@@ -91,7 +91,7 @@ fn counter(page: &str, name: &str) -> Option<u64> {
 
 /// Calls of one kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ByPeer(BTreeMap<String, u64>);
+pub(crate) struct ByPeer(BTreeMap<String, u64>);
 
 impl ByPeer {
     pub(super) fn add(&mut self, sample: &Sample) -> Option<()> {
@@ -104,7 +104,7 @@ impl ByPeer {
     ///
     /// Garage keeps buckets and keys on gateways too, and syncs them every 10 s: one that is down fails all the time,
     /// and misses nothing that a proof is about.
-    pub fn to(&self, mut peers: impl Iterator<Item = NodeId>) -> u64 {
+    pub(crate) fn to(&self, mut peers: impl Iterator<Item = NodeId>) -> u64 {
         let nameless = self.0.get("").copied().unwrap_or(0);
         peers
             .try_fold(nameless, |sum, id| sum.checked_add(*self.0.get(&id.short()).unwrap_or(&0)))
@@ -112,7 +112,7 @@ impl ByPeer {
     }
 
     /// The one of these peers with the most failed calls.
-    pub fn most(&self, peers: impl Iterator<Item = NodeId>) -> Option<NodeId> {
+    pub(crate) fn most(&self, peers: impl Iterator<Item = NodeId>) -> Option<NodeId> {
         let failed = |id: NodeId| Some((*self.0.get(&id.short())?, id));
         peers.filter_map(failed).filter(|(count, _)| *count > 0).max().map(|(_, id)| id)
     }

@@ -12,7 +12,7 @@ mod database;
 mod error;
 mod error_text;
 mod known;
-pub mod ledger;
+pub(crate) mod ledger;
 mod metrics;
 pub mod missing_blocks;
 mod scrub;
@@ -25,28 +25,29 @@ pub(crate) mod wire;
 
 pub use answers::{
     BlockError, BlockErrors, Endpoint, Health, History, HistoryStatus, HistoryVersion, Layout,
-    LayoutParameters, NodeState, Partition, RepairKind, Requests, Role, Silence, StagedChange, Tracker,
-    Worker, WorkerState, ZoneRedundancy, same_role,
+    LayoutParameters, NodeState, Partition, RepairKind, Role, Silence, StagedChange, Tracker, Worker,
+    WorkerState, ZoneRedundancy,
 };
-pub use client::{
-    Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
-    is_saving, saved,
-};
+pub(crate) use answers::{Requests, same_role};
+pub(crate) use client::Multi;
+#[cfg(test)]
+pub(crate) use client::PreviewRefusal;
+pub use client::{Client, Deadlines, Http, NodeInfo, Nodes, Preview, is_saving, saved};
 pub(crate) use client::{Dialed, Snapshot};
 pub(crate) use counters::SHARDED_TABLES;
 pub use counters::{Counters, Pages};
 pub(crate) use database::FULL_TABLES;
 pub use database::{Database, TableSizes};
-pub use error::{Error, StatusKind, TlsError, silence_phrase};
+pub(crate) use error::silence_phrase;
+pub use error::{Error, StatusKind, TlsError};
 pub(crate) use known::are_known_workers;
 pub use known::is_known_page;
-pub use metrics::FailedCalls;
+pub(crate) use metrics::FailedCalls;
 pub(crate) use metrics::{corrupt_blocks, fetched_blocks, requests};
-pub use scrub::ScrubCommand;
+pub(crate) use scrub::ScrubCommand;
 pub(crate) use scrub::{Activity, ScrubWorker};
 pub use secret::Secret;
-pub use tls::CaError;
-pub use url::{AdminUrl, UrlError};
+pub use url::AdminUrl;
 pub use version::Version;
 
 #[cfg(test)]

@@ -460,7 +460,6 @@ async fn a_snapshot_that_is_still_being_written_is_told_from_one_that_failed() {
         let answer = json!({"success": {}, "error": {node(1).to_string(): text}});
         fake.set("CreateMetadataSnapshot", Reply::Body(200, answer.to_string()));
         assert_eq!(client(&fake).request_snapshot(node(1)).await, expected);
-        assert!(client(&fake).snapshot_metadata(node(1)).await.is_err());
     }
     let answer = json!({"success": {node(1).to_string(): null}, "error": {}});
     fake.set("CreateMetadataSnapshot", Reply::Body(200, answer.to_string()));

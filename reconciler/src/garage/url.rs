@@ -47,11 +47,6 @@ impl AdminUrl {
     pub const fn port(&self) -> u16 {
         self.port
     }
-
-    /// The path prefix, such as `/admin`, or an empty string.
-    pub fn prefix(&self) -> &str {
-        &self.prefix
-    }
 }
 
 impl FromStr for AdminUrl {

@@ -15,9 +15,9 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-pub use self::per_node::{
-    NodeInfo, block_errors, is_snapshot_locked, missing_hashes, multi, node_info, variable_set, variables,
-    workers,
+pub use self::per_node::NodeInfo;
+pub(crate) use self::per_node::{
+    block_errors, is_snapshot_locked, missing_hashes, multi, node_info, variable_set, variables, workers,
 };
 use super::answers::{
     Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState, Partition, Role,
@@ -88,7 +88,7 @@ struct HealthAnswer {
 
 /// `GetClusterHealth`. 2.0.0 reports `storageNodesOk`, later releases `storageNodesUp`. A response with neither, or with
 /// conflicting values, is malformed.
-pub fn health(body: &[u8]) -> Result<Health, Error> {
+pub(crate) fn health(body: &[u8]) -> Result<Health, Error> {
     let a: HealthAnswer = json(body)?;
     let storage_nodes_up = match (a.storage_nodes_up, a.storage_nodes_ok) {
         (Some(up), Some(ok)) if up == ok => up,
@@ -144,7 +144,7 @@ impl From<PartitionAnswer> for Partition {
 }
 
 /// `GetClusterStatus`: the layout version and every node it knows.
-pub fn status(body: &[u8]) -> Result<(LayoutVersion, BTreeMap<NodeId, NodeState>), Error> {
+pub(crate) fn status(body: &[u8]) -> Result<(LayoutVersion, BTreeMap<NodeId, NodeState>), Error> {
     let a: StatusAnswer = json(body)?;
     let nodes = unique(a.nodes.into_iter().map(|n| {
         let state = NodeState {
@@ -195,7 +195,7 @@ enum StagedAnswer {
 /// Layout parameters, both ways.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ParametersWire {
+pub(crate) struct ParametersWire {
     zone_redundancy: ZoneRedundancyWire,
 }
 
@@ -260,12 +260,12 @@ impl TryFrom<LayoutAnswer> for Layout {
 }
 
 /// `GetClusterLayout`, `UpdateClusterLayout`, `RevertClusterLayout`.
-pub fn layout(body: &[u8]) -> Result<Layout, Error> {
+pub(crate) fn layout(body: &[u8]) -> Result<Layout, Error> {
     json::<LayoutAnswer>(body)?.try_into()
 }
 
 /// `ApplyClusterLayout`: the layout that it made.
-pub fn applied(body: &[u8]) -> Result<Layout, Error> {
+pub(crate) fn applied(body: &[u8]) -> Result<Layout, Error> {
     #[derive(Deserialize)]
     struct Applied {
         layout: LayoutAnswer,
@@ -274,7 +274,7 @@ pub fn applied(body: &[u8]) -> Result<Layout, Error> {
 }
 
 /// `PreviewClusterLayoutChanges`: the layout that an apply would make, or Garage's text why it would not.
-pub fn preview(body: &[u8]) -> Result<Result<Layout, String>, Error> {
+pub(crate) fn preview(body: &[u8]) -> Result<Result<Layout, String>, Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum PreviewAnswer {
@@ -295,7 +295,7 @@ pub fn preview(body: &[u8]) -> Result<Result<Layout, String>, Error> {
 /// One change in the body of `UpdateClusterLayout`.
 #[derive(Serialize)]
 #[serde(untagged)]
-pub enum RoleChangeBody<'a> {
+pub(crate) enum RoleChangeBody<'a> {
     /// Assigns.
     Assign {
         /// The node.
@@ -361,7 +361,7 @@ struct TrackerAnswer {
 }
 
 /// `GetClusterLayoutHistory`.
-pub fn history(body: &[u8]) -> Result<History, Error> {
+pub(crate) fn history(body: &[u8]) -> Result<History, Error> {
     let a: HistoryAnswer = json(body)?;
     let versions = a
         .versions
@@ -392,7 +392,7 @@ pub fn history(body: &[u8]) -> Result<History, Error> {
 }
 
 /// `ClusterLayoutSkipDeadNodes`: the nodes whose ack and whose sync it moved.
-pub fn skipped(body: &[u8]) -> Result<(Vec<NodeId>, Vec<NodeId>), Error> {
+pub(crate) fn skipped(body: &[u8]) -> Result<(Vec<NodeId>, Vec<NodeId>), Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Skipped {
@@ -404,7 +404,7 @@ pub fn skipped(body: &[u8]) -> Result<(Vec<NodeId>, Vec<NodeId>), Error> {
 }
 
 /// `ConnectClusterNodes`: success per peer, in the order asked. The error texts are not kept.
-pub fn connected(body: &[u8]) -> Result<Vec<bool>, Error> {
+pub(crate) fn connected(body: &[u8]) -> Result<Vec<bool>, Error> {
     #[derive(Deserialize)]
     struct Connected {
         success: bool,
@@ -413,7 +413,7 @@ pub fn connected(body: &[u8]) -> Result<Vec<bool>, Error> {
 }
 
 /// Garage's error code of an answer that is no success.
-pub fn error_code(body: &[u8]) -> Option<String> {
+pub(crate) fn error_code(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct ErrorAnswer {
         code: String,

@@ -24,12 +24,12 @@ const SHORT: usize = 16;
 
 /// The place of each identity, by its short form: its member's name, or its Node's for an identity that is no member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Places(BTreeMap<String, String>);
+pub(crate) struct Places(BTreeMap<String, String>);
 
 impl Places {
     /// Collects the places from one observation. If two records conflict, no place is named, because an administrator who is
     /// sent to the wrong machine pulls the wrong disk.
-    pub fn read(observation: &Observation, memory: &site::Memory) -> Self {
+    pub(crate) fn read(observation: &Observation, memory: &site::Memory) -> Self {
         let kubernetes = &observation.kubernetes;
         let mut found = BTreeMap::new();
         for (id, place) in
@@ -65,7 +65,7 @@ impl Places {
     ///
     /// An identity that is already in parentheses stays as it is, so naming twice changes nothing. Members that would
     /// make the message too long are left out, because the end of a message is its next step.
-    pub fn name(&self, message: &str) -> String {
+    pub(crate) fn name(&self, message: &str) -> String {
         let mut out = String::with_capacity(message.len());
         let mut seen = BTreeSet::new();
         let mut copied = 0;

@@ -65,7 +65,7 @@ pub(crate) fn may_share_file_system(node: &NodeState) -> bool {
 }
 
 /// One node's database as it is right now; `None` if the node does not report it.
-pub async fn read_one(http: &Http, endpoints: &[Endpoint], node: NodeId) -> Option<Database> {
+pub(crate) async fn read_one(http: &Http, endpoints: &[Endpoint], node: NodeId) -> Option<Database> {
     let endpoint = endpoints.iter().find(|endpoint| endpoint.node == Some(node))?;
     let client = http.client(endpoint);
     let info = client.node_info(Nodes::Itself).await.ok()?.into_one(node).ok()?;

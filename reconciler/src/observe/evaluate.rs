@@ -120,7 +120,7 @@ pub fn way_to_settle(core: &Core, why: &Unsettled) -> String {
 
 /// Like [`settled`], but also accepts an older version that only this node keeps open: all others have acknowledged the
 /// current one.
-pub fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
+pub(crate) fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
     let current = core.layout.version;
     let has_current = |id: &NodeId| {
         let tracker = core.history.trackers.as_ref().and_then(|trackers| trackers.get(id));
@@ -182,7 +182,7 @@ pub(crate) fn gateway_zones_fit(core: &Core, changes: &[StagedChange], factor: u
 
 /// The staged changes that would have an effect if applied. This excludes the removal of an ID that has no role, and a role
 /// that equals the current one. A staging call that runs after its client timed out leaves both kinds.
-pub fn effective_changes(core: &Core) -> impl Iterator<Item = &StagedChange> {
+pub(crate) fn effective_changes(core: &Core) -> impl Iterator<Item = &StagedChange> {
     core.layout.staged.iter().filter(|change| match (&change.role, core.layout.roles.get(&change.id)) {
         (None, have) => have.is_some(),
         (Some(role), have) => have.is_none_or(|have| !same_role(have, role)),
@@ -203,7 +203,7 @@ pub fn is_up(core: &Core, node: NodeId) -> bool {
 /// report. A node without an entry missed none.
 ///
 /// Garage counts a failed write on the node that sends it, so the counts of every gateway whose metrics page was read are added (O23).
-pub fn missed_writes(
+pub(crate) fn missed_writes(
     view: &GarageView,
     writers: impl Iterator<Item = NodeId>,
 ) -> Option<BTreeMap<NodeId, i64>> {
@@ -221,14 +221,14 @@ pub fn missed_writes(
 
 /// The number of block errors according to a node's resync workers, including blocks that await deletion. `None` if no
 /// worker reports it. The workers share one queue, and each shows the count at its own last step, at most 10 s ago.
-pub fn counted_errors(workers: &[Worker]) -> Option<u64> {
+pub(crate) fn counted_errors(workers: &[Worker]) -> Option<u64> {
     let resync = workers.iter().filter(|worker| worker.name.starts_with("Block resync worker"));
     resync.filter_map(|worker| worker.persistent_errors).max()
 }
 
 /// The blocks that are missing on a set of nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Lacking {
+pub(crate) struct Lacking {
     /// Their number. A block that is missing on several nodes counts once.
     pub blocks: usize,
     /// The number is a lower bound, because not every block was examined.
@@ -236,7 +236,7 @@ pub struct Lacking {
 }
 
 /// Combines the block errors of several nodes.
-pub fn lacking<'a>(nodes: impl Iterator<Item = &'a BlockErrors>) -> Lacking {
+pub(crate) fn lacking<'a>(nodes: impl Iterator<Item = &'a BlockErrors>) -> Lacking {
     let (mut hashes, mut most, mut at_least) = (BTreeSet::new(), 0, false);
     for node in nodes {
         let missing = usize::try_from(node.missing).unwrap_or(usize::MAX);
@@ -255,13 +255,13 @@ pub fn is_seen_up(view: &GarageView, core: &Core, node: NodeId) -> bool {
 }
 
 /// Nodes ping each other every 15 s. A node that is silent for this many seconds has missed a ping.
-pub const SILENT_AFTER: u64 = 20;
+pub(crate) const SILENT_AFTER: u64 = 20;
 
 /// Whether any queried node has heard from this one in the last `within` seconds. A Pod's address disappears with the Pod,
 /// so its peers are not notified: they keep the dead connection and count the node as up for 75 s or more, until five pings
 /// are lost. A hung process is silent too, so silence shows that the identity is unused only if its process was observed to
 /// exit.
-pub fn is_heard(view: &GarageView, core: &Core, node: NodeId, within: u64) -> bool {
+pub(crate) fn is_heard(view: &GarageView, core: &Core, node: NodeId, within: u64) -> bool {
     // A node that is up and has no last-seen time may have responded just now.
     let hears = |up: bool, heard: Option<u64>| up && heard.is_none_or(|seconds| seconds < within);
     let by_peers = view.peer_views.iter().flat_map(|views| views.values()).flatten();
@@ -303,7 +303,7 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Whether a partition has enough free space. The threshold is 1 % or 256 MiB, whichever is more, but at most a quarter of
 /// the total.
-pub fn has_room(partition: Partition) -> bool {
+pub(crate) fn has_room(partition: Partition) -> bool {
     partition.total > 0 && partition.available >= min_free_space(partition.total)
 }
 
@@ -314,7 +314,7 @@ pub(crate) fn min_free_space(total: u64) -> u64 {
 
 /// Whether a file system is too small to be one of the `wanted` size. Disks of one model vary slightly, and inode tables and
 /// logs make a file system smaller than its device.
-pub fn is_clearly_smaller(total: u64, wanted: u64) -> bool {
+pub(crate) fn is_clearly_smaller(total: u64, wanted: u64) -> bool {
     total < wanted - wanted / 20
 }
 
@@ -338,7 +338,7 @@ pub enum DatabaseFault {
 
 /// Whether a node runs with a failing database: it lists its workers but not its block errors, or workers that use only the
 /// database fail repeatedly.
-pub fn database_fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<DatabaseFault> {
+pub(crate) fn database_fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<DatabaseFault> {
     let workers = garage.workers.get(&id)?.as_ref().ok()?;
     let only_there =
         |worker: &&Worker| worker.name.ends_with(" Merkle") || worker.name.starts_with("Block resync worker");
@@ -429,7 +429,7 @@ pub fn all_healthy(
 
 /// Whether the status is `healthy`, every storage node is up and every partition is complete. The layout must not be empty,
 /// because Garage 2.0.0 reports a node without a layout as healthy.
-pub fn is_healthy(health: &super::Health) -> bool {
+pub(crate) fn is_healthy(health: &super::Health) -> bool {
     health.status == "healthy"
         && health.storage_nodes > 0
         && health.partitions > 0

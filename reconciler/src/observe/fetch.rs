@@ -221,7 +221,7 @@ fn node_infos<T>(
 }
 
 /// Garage's worker variables of these nodes, each asked at its own endpoint.
-pub async fn worker_variables(
+pub(crate) async fn worker_variables(
     http: &Http,
     endpoints: &[Endpoint],
     nodes: &BTreeSet<NodeId>,

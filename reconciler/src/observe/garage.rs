@@ -6,10 +6,11 @@ use std::time::Duration;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::reports::status::Time;
 
+pub(crate) use crate::garage::Requests;
 pub use crate::garage::{
     BlockError, BlockErrors, Database, Health, History, HistoryStatus, HistoryVersion, Layout,
-    LayoutParameters, NodeState, Partition, Requests, Role, Silence, StagedChange, TableSizes, Tracker,
-    Worker, WorkerState, ZoneRedundancy,
+    LayoutParameters, NodeState, Partition, Role, Silence, StagedChange, TableSizes, Tracker, Worker,
+    WorkerState, ZoneRedundancy,
 };
 
 /// What Garage reported in one reconcile.

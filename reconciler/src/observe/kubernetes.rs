@@ -13,7 +13,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::ObjectMeta;
 
 use crate::site_objects::caches::Objects;
-pub use crate::site_objects::caches::{Stores, ready_condition};
+pub(crate) use crate::site_objects::caches::{Stores, ready_condition};
 
 /// The objects one reconcile saw. Shared with the caches, never cloned.
 #[derive(Debug, Clone)]
@@ -106,7 +106,7 @@ pub(crate) fn is_of_gateway(object: &ObjectMeta) -> bool {
 }
 
 /// Start of the running `garage` container.
-pub fn started_at(pod: &Pod) -> Option<Timestamp> {
+pub(crate) fn started_at(pod: &Pod) -> Option<Timestamp> {
     let containers = &pod.status.as_ref()?.container_statuses;
     let garage = containers.iter().flatten().find(|container| container.name == "garage")?;
     garage.state.as_ref()?.running.as_ref()?.started_at.as_ref().map(|at| at.0)

@@ -11,7 +11,7 @@ const UID_TAG: &str = holdfast_crds::names::tag::CLUSTER_UID;
 
 /// The Kubernetes inputs that determine locality.
 #[derive(Debug, Clone, Copy)]
-pub struct Site<'a> {
+pub(crate) struct Site<'a> {
     /// The GarageCluster's name.
     pub name: &'a str,
     /// Its namespace.
@@ -26,7 +26,7 @@ pub struct Site<'a> {
 
 /// One GarageNode of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Member {
+pub(crate) struct Member {
     /// `status.nodeId` and `spec.nodeId`, those that are set and can be read.
     pub ids: BTreeSet<NodeId>,
     /// `spec.external` is set.
@@ -37,7 +37,7 @@ pub struct Member {
 
 /// The storage roles of the layout by where they live.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Locality {
+pub(crate) struct Locality {
     /// Whether other sites share the layout.
     pub federated: bool,
     /// Storage nodes of this site: the only ones that are ever repaired.
@@ -48,13 +48,13 @@ pub struct Locality {
 
 impl Locality {
     /// All storage nodes.
-    pub fn all(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn all(&self) -> BTreeSet<NodeId> {
         self.local.union(&self.remote).copied().collect()
     }
 }
 
 /// Classifies the storage roles of a layout as local or remote (P4).
-pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
+pub(crate) fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
     let members: BTreeMap<NodeId, &Member> =
         site.garage_nodes.iter().flat_map(|m| m.ids.iter().map(move |&id| (id, m))).collect();
     // An ID that two GarageNodes claim, one of them external, is not ours to repair.
@@ -101,7 +101,7 @@ pub(crate) fn runs_elsewhere(core: &super::Core, is_here: impl Fn(&NodeId) -> bo
 }
 
 /// Locality without Kubernetes: a node is local if it can be queried at its own address (P30).
-pub fn among(layout: &Layout, asked: &BTreeSet<NodeId>) -> Locality {
+pub(crate) fn among(layout: &Layout, asked: &BTreeSet<NodeId>) -> Locality {
     let storage = layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| *id);
     let (local, remote) = storage.partition(|id| asked.contains(id));
     Locality { federated: false, local, remote }

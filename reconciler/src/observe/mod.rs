@@ -6,27 +6,28 @@
 pub mod databases;
 pub mod evaluate;
 mod failed_reads;
-pub mod fetch;
+pub(crate) mod fetch;
 pub mod garage;
 pub mod kubernetes;
-pub mod locality;
+pub(crate) mod locality;
 pub(crate) mod majority;
 mod other_sites;
 pub(crate) mod peers;
 pub(crate) mod transit;
 
 pub(crate) use failed_reads::FailedReads;
-pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
+pub(crate) use fetch::worker_variables;
+pub use fetch::{Ask, Endpoint, Limits, observe_garage};
 pub(crate) use fetch::{answering, is_representative, observe_with_gateways};
+pub(crate) use garage::Requests;
 pub use garage::{
     BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
-    Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Requests, Role, Silence,
-    StagedChange, TableSizes, Tracker, Worker, WorkerState, ZoneRedundancy,
+    Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, StagedChange,
+    TableSizes, Tracker, Worker, WorkerState, ZoneRedundancy,
 };
-pub use kubernetes::KubernetesView;
-pub use locality::Locality;
-pub use other_sites::OtherSites;
-pub use transit::Transit;
+pub(crate) use kubernetes::KubernetesView;
+pub(crate) use other_sites::OtherSites;
+pub(crate) use transit::Transit;
 
 /// Everything that one reconcile observed.
 #[derive(Debug, Clone)]

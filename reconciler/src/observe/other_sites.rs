@@ -30,7 +30,7 @@ pub struct OtherSites {
 
 impl OtherSites {
     /// For a site without a federation.
-    pub const NONE: Self = Self {
+    pub(crate) const NONE: Self = Self {
         nodes: BTreeSet::new(),
         is_coordinated: false,
         lacks_turn: None,

@@ -81,7 +81,7 @@ pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> 
 }
 
 /// The first other operation that controls a member or the layout, with a stable description.
-pub fn conflicting(view: &KubernetesView) -> Option<Busy> {
+pub(crate) fn conflicting(view: &KubernetesView) -> Option<Busy> {
     conflicting_except_removal(view).or_else(|| exclusive(&view.cluster, Kind::Removal))
 }
 
@@ -150,7 +150,7 @@ fn restarting_member(view: &KubernetesView) -> Option<String> {
 }
 
 /// The Pod that `status.memberRollout` names, until its deletion is observed.
-pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
+pub(crate) fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
     live_pod(view, &view.cluster.renewed_member()?.pod_uid)
 }
 

@@ -27,7 +27,7 @@ use holdfast_crds::operations::federation::PROOF_SECONDS;
 use holdfast_crds::reports::status::{Phase, Trigger};
 
 /// What the proof needs to know of this cluster.
-pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
+pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     let cluster = &view.cluster;
     let spec = &cluster.spec;
     let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());

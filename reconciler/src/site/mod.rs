@@ -21,7 +21,7 @@ pub(crate) mod desired;
 pub mod members;
 pub(crate) mod pods;
 pub(crate) mod problem;
-pub mod recovery;
+pub(crate) mod recovery;
 pub mod render;
 pub(crate) mod report;
 pub(crate) mod resources;
@@ -100,7 +100,7 @@ pub struct Input<'a> {
 
 /// What [`step`](crate::site_plan::step) decided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct SitePlan {
+pub(crate) struct SitePlan {
     /// The actions, in order. Each is safe on its own, so the rest may continue after a failure.
     pub actions: Vec<Action>,
     /// The process for each action that sets a worker variable, by its index in `actions`. The controller records the
@@ -142,12 +142,12 @@ impl SitePlan {
 
     /// Whether the effects of the actions must be observed soon. Connection attempts do not count: they are repeated in
     /// every reconcile while two members cannot reach each other.
-    pub fn changes_anything(&self) -> bool {
+    pub(crate) fn changes_anything(&self) -> bool {
         self.actions.iter().any(|action| !matches!(action, Action::ConnectNodes { .. }))
     }
 
     /// Records the outcome of `actions[index]`, so that a worker variable is set only once per process.
-    pub fn note(&self, index: usize, outcome: &Outcome, memory: &mut Memory) {
+    pub(crate) fn note(&self, index: usize, outcome: &Outcome, memory: &mut Memory) {
         if let Some(expansion) = self.expansions.get(&index) {
             if let Outcome::NotExecuted(Refusal::Denied { target, message }) = outcome {
                 memory.refused.remove(target);

@@ -13,7 +13,7 @@ use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::kubernetes::has_ready_condition;
 
 /// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
-pub fn target_node(pod: &Pod) -> Option<&str> {
+pub(crate) fn target_node(pod: &Pod) -> Option<&str> {
     let spec = pod.spec.as_ref()?;
     if let Some(node) = spec.node_name.as_deref().filter(|name| !name.is_empty()) {
         return Some(node);
@@ -46,7 +46,7 @@ pub fn target_node(pod: &Pod) -> Option<&str> {
 }
 
 /// Whether the gate is still on.
-pub fn is_gated(pod: &Pod) -> bool {
+pub(crate) fn is_gated(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty())
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn is_closed(pod: &Pod) -> bool {
 }
 
 /// Whether a Pod is one of a pool of this cluster.
-pub fn is_pool_pod(pod: &Pod) -> bool {
+pub(crate) fn is_pool_pod(pod: &Pod) -> bool {
     pod.labels().get(label::STORAGE_GROUP).map(String::as_str) == Some(label::STORAGE_GROUP_NODE_LOCAL)
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn pod_patch(pod: &Pod, patch: PatchBuilder) -> Action {
 }
 
 /// Image of the `garage` container.
-pub fn garage_image(pod: &PodSpec) -> Option<&str> {
+pub(crate) fn garage_image(pod: &PodSpec) -> Option<&str> {
     pod.containers.iter().find(|container| container.name == "garage")?.image.as_deref()
 }
 
@@ -156,7 +156,7 @@ pub(crate) fn garage_status(pod: &Pod) -> Option<&ContainerStatus> {
 }
 
 /// N55: whether a container ran at any time. A kubelet also reports some that never ran as terminated, and counts their restarts.
-pub fn was_started(container: &ContainerStatus) -> bool {
+pub(crate) fn was_started(container: &ContainerStatus) -> bool {
     const NOT_STARTED: [&str; 2] = ["StartError", "ContainerCannotRun"];
     const LOST: &str = "ContainerStatusUnknown";
     let states = || container.state.iter().chain(&container.last_state);
@@ -176,7 +176,7 @@ pub fn was_started(container: &ContainerStatus) -> bool {
 }
 
 /// Whether Kubernetes counts the Pod as ready.
-pub fn is_ready(pod: &Pod) -> bool {
+pub(crate) fn is_ready(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none() && has_ready_condition(pod)
 }
 

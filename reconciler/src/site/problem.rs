@@ -5,7 +5,7 @@ use holdfast_crds::reports::conditions::{self, PoolsReason};
 
 /// Something that keeps the members from being ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub(crate) struct Problem {
     /// Its reason.
     pub reason: PoolsReason,
     /// What the administrator reads: the fact and the next step. No code may inspect it.
@@ -16,7 +16,7 @@ pub struct Problem {
 
 impl Problem {
     /// A problem.
-    pub const fn new(reason: PoolsReason, message: String) -> Self {
+    pub(crate) const fn new(reason: PoolsReason, message: String) -> Self {
         Self { reason, message, node: None }
     }
 
@@ -27,4 +27,4 @@ impl Problem {
 }
 
 /// `NodeLocalPoolsReady`.
-pub type Condition = conditions::Condition<PoolsReason>;
+pub(crate) type Condition = conditions::Condition<PoolsReason>;

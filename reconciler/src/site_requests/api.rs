@@ -27,7 +27,7 @@ use crate::controller_runtime::admission::{self, Freed};
 pub type Permission = (&'static str, &'static str, bool);
 
 /// Deadline of one call.
-pub const DEADLINE: Duration = Duration::from_secs(15);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
 
 /// How to look in another namespace than the one that is named.
 pub const ELSEWHERE: &str =
@@ -74,7 +74,7 @@ impl Api {
     }
 
     /// Why the API server would refuse to create an object once `freed` is gone. `None` also if its answer does not tell.
-    pub async fn refusal<K: Namespaced>(&self, object: &K, freed: Freed<'_>) -> Option<String> {
+    pub(crate) async fn refusal<K: Namespaced>(&self, object: &K, freed: Freed<'_>) -> Option<String> {
         let params = PostParams { dry_run: true, field_manager: Some(self.manager.to_owned()) };
         let answer = tokio::time::timeout(DEADLINE, self.api::<K>().create(&params, object)).await;
         admission::refusal(&answer.ok()?.err()?, freed)
@@ -130,7 +130,7 @@ impl Api {
     }
 
     /// Applies a merge patch to a Node.
-    pub async fn patch_node(&self, name: &str, patch: Value) -> Result<(), Error> {
+    pub(crate) async fn patch_node(&self, name: &str, patch: Value) -> Result<(), Error> {
         let params = PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
         let api = kube::Api::<Node>::all(self.client.clone());
         self.call("nodes", name, api.patch(name, &params, &Patch::Merge(patch))).await.map(drop)
@@ -275,7 +275,7 @@ pub fn all(error: &dyn std::error::Error) -> String {
 }
 
 /// A text as one short line.
-pub fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     let line: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
     line.chars().take(600).collect()
 }

@@ -23,7 +23,7 @@ pub fn is_pod_of(pod: &Pod, member: &MemberName) -> bool {
 }
 
 /// The next step for these members. If they are unknown or of both kinds, it gives the step for each kind.
-pub fn next_step(entry: &Explanation, members: &[MemberName]) -> String {
+pub(crate) fn next_step(entry: &Explanation, members: &[MemberName]) -> String {
     let on_claims = members.iter().filter(|member| has_claims(member)).count();
     match entry.next_on_claims() {
         Some(next) if on_claims > 0 && on_claims == members.len() => next.to_owned(),

@@ -21,18 +21,18 @@ pub fn is_running(cluster: &GarageCluster) -> bool {
 }
 
 /// Whether the operator has yet to see the request.
-pub fn is_pending(cluster: &GarageCluster) -> bool {
+pub(crate) fn is_pending(cluster: &GarageCluster) -> bool {
     let handled = cluster.content_proof().map(|proof| proof.request_token.as_str());
     cluster.content_token().is_some_and(|token| Some(token) != handled)
 }
 
 /// What keeps the disk of this identity in service.
-pub fn obstacle(cluster: &GarageCluster, identity: NodeId) -> Option<Obstacle> {
+pub(crate) fn obstacle(cluster: &GarageCluster, identity: NodeId) -> Option<Obstacle> {
     content::obstacle(cluster.content_token(), cluster.content_proof(), Some(identity))
 }
 
 /// The token of a request that is made at this time.
-pub fn token(at: Timestamp) -> String {
+pub(crate) fn token(at: Timestamp) -> String {
     format!("kubectl-{}", at.as_millisecond())
 }
 

@@ -27,17 +27,17 @@ pub struct Error {
 
 impl Error {
     /// See [`ErrorKind::Failed`].
-    pub fn failed(what: impl Into<String>) -> Self {
+    pub(crate) fn failed(what: impl Into<String>) -> Self {
         Self { kind: ErrorKind::Failed, what: what.into() }
     }
 
     /// See [`ErrorKind::Unavailable`].
-    pub fn unavailable(what: impl Into<String>) -> Self {
+    pub(crate) fn unavailable(what: impl Into<String>) -> Self {
         Self { kind: ErrorKind::Unavailable, what: what.into() }
     }
 
     /// See [`ErrorKind::Usage`].
-    pub fn usage(what: impl Into<String>) -> Self {
+    pub(crate) fn usage(what: impl Into<String>) -> Self {
         Self { kind: ErrorKind::Usage, what: what.into() }
     }
 

@@ -25,7 +25,7 @@ pub const PERMISSIONS: [ConditionType; 3] =
     [ConditionType::DisruptionAllowed, ConditionType::NodeLocalOutOfService, ConditionType::FullyReplicated];
 
 /// Whether the operator reports that a member's process has another identity than the recorded one.
-pub fn has_other_identity(node: &GarageNode) -> bool {
+pub(crate) fn has_other_identity(node: &GarageNode) -> bool {
     let mut conditions = node.status.iter().flat_map(|status| &status.conditions);
     conditions.any(|it| {
         it.type_ == ConditionType::Ready.as_str() && it.reason == NodeReadyReason::ReconcileFailed.as_str()
@@ -78,7 +78,7 @@ impl Machine {
 
 impl Machines {
     /// Whether Garage runs in a Pod of the member.
-    pub fn runs(&self, member: &MemberName) -> bool {
+    pub(crate) fn runs(&self, member: &MemberName) -> bool {
         self.pods_of(member).any(|pod| self.run(pod).is_some())
     }
 

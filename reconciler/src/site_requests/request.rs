@@ -109,7 +109,7 @@ pub fn requested_replacement(site: &Site) -> Option<ReplaceRequest> {
 }
 
 /// Whether the status shows that this replacement is complete.
-pub fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
+pub(crate) fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
     site.cluster
         .service()
         .is_some_and(|maintenance| validate::Service::from(maintenance).has_replaced(request))

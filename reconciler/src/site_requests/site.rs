@@ -76,12 +76,12 @@ impl Site {
     }
 
     /// The record of its current or last proof.
-    pub fn verification(&self) -> Option<&Verification> {
+    pub(crate) fn verification(&self) -> Option<&Verification> {
         self.cluster.verification()
     }
 
     /// Whether the condition of its hold has this reason.
-    pub fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
+    pub(crate) fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
         let condition = self
             .cluster
             .status

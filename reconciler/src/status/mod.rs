@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::act::{Action, Kind, Target};
-pub use crate::controller_runtime::status_merge::merge_conditions;
+pub(crate) use crate::controller_runtime::status_merge::merge_conditions;
 pub(crate) use crate::controller_runtime::status_merge::replacing;
 use crate::node_names::Places;
 use crate::site::recovery::Past;
@@ -21,7 +21,7 @@ use crate::site::report::status::ClusterPart;
 
 /// The contributions of all planners to one status write.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Parts {
+pub(crate) struct Parts {
     /// The records for the next reconcile, by `status` field. `None` removes a field, and a field without an entry is left
     /// unchanged.
     pub records: BTreeMap<&'static str, Option<Value>>,
@@ -55,7 +55,11 @@ const RECORDS: [&str; 16] = [
 
 impl Parts {
     /// Stores a record for the next reconcile. `None` removes it.
-    pub fn remember(&mut self, field: &'static str, record: Option<&impl Serialize>) -> Result<(), String> {
+    pub(crate) fn remember(
+        &mut self,
+        field: &'static str,
+        record: Option<&impl Serialize>,
+    ) -> Result<(), String> {
         let value = record.map(serde_json::to_value).transpose();
         let value = value.map_err(|error| format!("status.{field} cannot be written as JSON: {error}"))?;
         self.records.insert(field, value);
@@ -63,12 +67,12 @@ impl Parts {
     }
 
     /// Sets a condition.
-    pub fn set(&mut self, kind: ConditionType, condition: Condition<impl Into<&'static str>>) {
+    pub(crate) fn set(&mut self, kind: ConditionType, condition: Condition<impl Into<&'static str>>) {
         self.conditions.insert(kind.as_str(), condition.written());
     }
 
     /// Sets a condition. `None` removes it.
-    pub fn set_or_remove(
+    pub(crate) fn set_or_remove(
         &mut self,
         kind: ConditionType,
         condition: Option<Condition<impl Into<&'static str>>>,
@@ -109,7 +113,7 @@ impl Parts {
     }
 
     /// Adds the results of the site's plan.
-    pub fn pools(&mut self, step: &crate::site::SitePlan) {
+    pub(crate) fn pools(&mut self, step: &crate::site::SitePlan) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
         if !step.left_behind.is_empty() {
@@ -156,14 +160,14 @@ impl Parts {
 
 /// A status write that is due.
 #[derive(Debug, Clone, PartialEq)]
-pub struct StatusWrite {
+pub(crate) struct StatusWrite {
     /// The JSON merge patch of `status`: only what changed.
     pub patch: Map<String, Value>,
 }
 
 impl StatusWrite {
     /// As an action on the object that was read.
-    pub fn action(&self, namespace: &str, name: &str, resource_version: &str) -> Action {
+    pub(crate) fn action(&self, namespace: &str, name: &str, resource_version: &str) -> Action {
         Action::MergeStatus {
             target: Target::namespaced(Kind::GarageCluster, namespace, name),
             resource_version: resource_version.to_owned(),
@@ -172,7 +176,7 @@ impl StatusWrite {
     }
 
     /// The operator's fields that an older CRD pruned from the write. `stored` is the object that the API server returned.
-    pub fn pruned(&self, stored: &Value) -> Vec<String> {
+    pub(crate) fn pruned(&self, stored: &Value) -> Vec<String> {
         let mut missing = Vec::new();
         for field in RECORDS {
             if let Some(wanted) = self.patch.get(field) {
@@ -214,7 +218,12 @@ fn lost(path: &str, stored: &Value, wanted: &Value, missing: &mut Vec<String>) {
 /// The write that brings the stored `status` in line with the parts. `None` if none is needed.
 ///
 /// Fields and conditions of other writers are preserved. A change to a counter alone is postponed until the next write.
-pub fn plan(status: &Value, parts: &Parts, generation: Option<i64>, now: Timestamp) -> Option<StatusWrite> {
+pub(crate) fn plan(
+    status: &Value,
+    parts: &Parts,
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Option<StatusWrite> {
     let mut patch = Map::new();
     for (&field, record) in &parts.records {
         let wanted = record.as_ref().unwrap_or(&Value::Null);
@@ -257,7 +266,7 @@ pub fn plan(status: &Value, parts: &Parts, generation: Option<i64>, now: Timesta
 
 /// What to do after a status write met a conflict.
 #[derive(Debug, Clone, PartialEq)]
-pub enum AfterConflict {
+pub(crate) enum AfterConflict {
     /// The stored evidence changed during this reconcile. It is kept, and the reconcile ends.
     FreshWins,
     /// The stored evidence is unchanged, so this patch applies to the fresh object.
@@ -268,7 +277,7 @@ pub enum AfterConflict {
 
 /// Resolves a conflict. `started` is the status that this reconcile read, and `fresh` the one stored now. A stale reconcile
 /// never rolls evidence back.
-pub fn after_conflict(
+pub(crate) fn after_conflict(
     started: &Value,
     fresh: &Value,
     parts: &Parts,
@@ -283,7 +292,7 @@ pub fn after_conflict(
 
 /// Whether another writer changed the operator's fields between two reconciles of this leader. `last` is the result of its
 /// last write (`None` just after the election), and `now` is the stored status.
-pub fn was_changed_by_another(last: Option<&Value>, now: &Value) -> bool {
+pub(crate) fn was_changed_by_another(last: Option<&Value>, now: &Value) -> bool {
     last.is_some_and(|last| {
         last["redundancy"]["verification"] != now["redundancy"]["verification"]
             || last["nodeLocalService"] != now["nodeLocalService"]

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::reports::status::NodeLocalService;
 use holdfast_reconciler::operations::replace_disk::backend::permit::hold_allows;
 use holdfast_reconciler::site_requests::pending::is_hold_requested;
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use crate::{Failure, helper_pod, request};
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// The site and the member, once the hold allows the step or the wait for that is over. The step itself refuses what is not allowed.
-pub async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Site, MemberName), Failure> {
+pub(crate) async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Site, MemberName), Failure> {
     let mut begun: Option<Instant> = None;
     loop {
         let mut site = api.site(cluster).await?;
@@ -29,7 +30,7 @@ pub async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Site, Mem
                 site.machines = machines;
             }
             Err(error) if begun.is_none() => {
-                eprintln!("warning: the other members were not checked: {}", error.what)
+                eprintln!("warning: the other members were not checked: {}", error.what);
             }
             Err(_) => {}
         }
@@ -47,7 +48,7 @@ pub async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Site, Mem
 /// Why the command reads the site again. It does not wait for a member that is not even stopped.
 fn awaited(site: &Site, member: &MemberName, waited: Duration) -> Option<String> {
     let hold = site.cluster.service().filter(|it| it.member_name().as_ref() == Some(member));
-    let is_stopped = hold.is_some_and(|it| it.is_out()) && is_hold_requested(&site.cluster);
+    let is_stopped = hold.is_some_and(NodeLocalService::is_out) && is_hold_requested(&site.cluster);
     hold_allows(site, member)
         .err()
         .filter(|_| is_stopped && waited < LONGEST_WAIT)

@@ -1,13 +1,13 @@
 //! What the commands do differently for each kind of member. [`claims`] replaces claims, and [`disk`] prepares the disks of a pool.
 
-pub mod claims;
-pub mod disk;
-pub mod held;
+pub(crate) mod claims;
+pub(crate) mod disk;
+pub(crate) mod held;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_reconciler::site_requests::backend::has_claims;
-pub use holdfast_reconciler::site_requests::backend::is_pod_of;
+pub(crate) use holdfast_reconciler::site_requests::backend::is_pod_of;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Site};
@@ -15,7 +15,7 @@ use crate::restore::Disk;
 use crate::{Failure, request};
 
 /// The script that prepares the disks of a held member or, with an image, the Job that does. An empty image is the default one.
-pub async fn disk_steps(
+pub(crate) async fn disk_steps(
     api: &Cluster,
     site: &Site,
     word: &str,
@@ -38,7 +38,7 @@ pub async fn disk_steps(
 }
 
 /// The spec of a Pod that can mount the disks of a held member, and those disks.
-pub async fn access(
+pub(crate) async fn access(
     api: &Cluster,
     site: &Site,
     member: &MemberName,
@@ -53,12 +53,12 @@ pub async fn access(
 }
 
 /// The storage settings with which a member overrides those of its site.
-pub fn own_storage<'s>(site: &'s Site, member: &MemberName) -> Option<&'s Value> {
+pub(crate) fn own_storage<'s>(site: &'s Site, member: &MemberName) -> Option<&'s Value> {
     let node = site.members().find(|node| node.member().as_ref() == Some(member))?;
     node.spec.storage.as_ref().filter(|_| has_claims(member))
 }
 
 /// Whether `replace-claims` may have kept volumes of this site.
-pub fn may_keep_volumes(site: &Site) -> bool {
+pub(crate) fn may_keep_volumes(site: &Site) -> bool {
     site.members().filter_map(GarageNode::member).any(|member| has_claims(&member))
 }

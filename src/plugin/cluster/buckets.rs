@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     /// Each site's buckets. If those of all namespaces cannot be listed, it tries the site's own, and says what is missing.
-    pub async fn buckets_of(&self, sites: &[Site]) -> Vec<Buckets> {
+    pub(crate) async fn buckets_of(&self, sites: &[Site]) -> Vec<Buckets> {
         let mut each = Vec::new();
         let mut everywhere = self.buckets(None).await;
         for site in sites {

@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     /// Adds the kept volumes, or why they cannot be listed, to the sites that have members on claims.
-    pub async fn add_kept_volumes(&self, sites: &mut [Site]) {
+    pub(crate) async fn add_kept_volumes(&self, sites: &mut [Site]) {
         let sites: Vec<&mut Site> = sites.iter_mut().filter(|site| backend::may_keep_volumes(site)).collect();
         if sites.is_empty() {
             return;

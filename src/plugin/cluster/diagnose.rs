@@ -12,20 +12,20 @@ use super::Cluster;
 use crate::Failure;
 
 /// The container of the operator's Pod.
-pub const OPERATOR: &str = "garage-holdfast";
+pub(crate) const OPERATOR: &str = "garage-holdfast";
 
 /// The log of one container.
-pub type LogStream = Pin<Box<dyn AsyncBufRead + Send>>;
+pub(crate) type LogStream = Pin<Box<dyn AsyncBufRead + Send>>;
 
 impl Cluster {
     /// The Pods of a site in the selected namespace.
-    pub async fn site_pods(&self, site: &str) -> Result<Vec<Pod>, Failure> {
+    pub(crate) async fn site_pods(&self, site: &str) -> Result<Vec<Pod>, Failure> {
         let own = ListParams::default().labels(&format!("{}={site}", label::CLUSTER));
         Ok(self.call("pods", "", self.api::<Pod>().list(&own)).await?.items)
     }
 
     /// The operator's Pods in one namespace, or in all.
-    pub async fn operator_pods(&self, namespace: Option<&str>) -> Result<Vec<Pod>, Failure> {
+    pub(crate) async fn operator_pods(&self, namespace: Option<&str>) -> Result<Vec<Pod>, Failure> {
         let ours = ListParams::default().labels(&format!("{}={}", label::APP_NAME, label::APP_NAME_HOLDFAST));
         let client = self.client.clone();
         let api: Api<Pod> = match namespace {
@@ -39,13 +39,18 @@ impl Cluster {
     }
 
     /// Opens a log. The deadline of a call applies only to its start.
-    pub async fn log(&self, namespace: &str, pod: &str, params: &LogParams) -> Result<LogStream, Failure> {
+    pub(crate) async fn log(
+        &self,
+        namespace: &str,
+        pod: &str,
+        params: &LogParams,
+    ) -> Result<LogStream, Failure> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         Ok(Box::pin(self.call("pods/log", pod, api.log_stream(pod, params)).await?))
     }
 
     /// The version of the API server.
-    pub async fn kubernetes_version(&self) -> Result<String, Failure> {
+    pub(crate) async fn kubernetes_version(&self) -> Result<String, Failure> {
         Ok(self.call("its version", "", self.client.apiserver_version()).await?.git_version)
     }
 }

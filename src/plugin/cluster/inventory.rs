@@ -13,28 +13,40 @@ pub(super) const PAGE: u32 = 200;
 
 /// The `apiVersion`, kind and plural of a resource.
 #[derive(Debug, Clone, Copy)]
-pub struct Resource<'a>(pub &'a str, pub &'a str, pub &'a str);
+pub(crate) struct Resource<'a>(pub &'a str, pub &'a str, pub &'a str);
 
 impl Cluster {
     /// The objects of all namespaces that match a label selector.
-    pub async fn list_all(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
+    pub(crate) async fn list_all(
+        &self,
+        resource: Resource<'_>,
+        selector: &str,
+    ) -> Result<Vec<Value>, Failure> {
         self.list_json(resource, None, ListParams::default().labels(selector)).await
     }
 
     /// Only the metadata of such objects, so that no secret is transferred.
-    pub async fn list_metadata(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
+    pub(crate) async fn list_metadata(
+        &self,
+        resource: Resource<'_>,
+        selector: &str,
+    ) -> Result<Vec<Value>, Failure> {
         let (api, params) = (self.dynamic(resource, None), ListParams::default().labels(selector));
         let found = self.call(resource.2, "", api.list_metadata(&params)).await?;
         found.items.iter().map(|item| as_json(resource, item)).collect()
     }
 
     /// An object that is in no namespace, if it exists.
-    pub async fn get_global(&self, resource: Resource<'_>, name: &str) -> Result<Option<Value>, Failure> {
+    pub(crate) async fn get_global(
+        &self,
+        resource: Resource<'_>,
+        name: &str,
+    ) -> Result<Option<Value>, Failure> {
         self.get_json(resource, None, name).await
     }
 
     /// The objects of one namespace, or of all. They are not parsed, so one with an invalid value is returned too.
-    pub async fn list_json(
+    pub(crate) async fn list_json(
         &self,
         resource: Resource<'_>,
         namespace: Option<&str>,
@@ -55,7 +67,7 @@ impl Cluster {
     }
 
     /// One object, if it exists.
-    pub async fn get_json(
+    pub(crate) async fn get_json(
         &self,
         resource: Resource<'_>,
         namespace: Option<&str>,

@@ -15,7 +15,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_reconciler::site_requests;
 use holdfast_reconciler::site_requests::api::{ELSEWHERE, all};
-pub use holdfast_reconciler::site_requests::{Site, api::Namespaced};
+pub(crate) use holdfast_reconciler::site_requests::{Site, api::Namespaced};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -23,8 +23,8 @@ use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Config};
 
-pub use self::diagnose::{LogStream, OPERATOR};
-pub use self::inventory::Resource;
+pub(crate) use self::diagnose::{LogStream, OPERATOR};
+pub(crate) use self::inventory::Resource;
 use crate::cli::Target;
 use crate::operator::LeaseName;
 use crate::request::{self, Mode, Plan};
@@ -37,11 +37,11 @@ const ATTEMPTS: u32 = 5;
 /// Nodes that are read at once.
 const CONCURRENCY: usize = 8;
 /// A Kubernetes cluster and the selected namespace.
-pub struct Cluster(site_requests::Api);
+pub(crate) struct Cluster(site_requests::Api);
 
 impl Cluster {
     /// As kubectl would: `--kubeconfig`, `$KUBECONFIG`, `~/.kube/config`, or the Pod that it runs in.
-    pub async fn connect(target: &Target) -> Result<Self, Failure> {
+    pub(crate) async fn connect(target: &Target) -> Result<Self, Failure> {
         let options = KubeConfigOptions { context: target.context.clone(), ..KubeConfigOptions::default() };
         let mut config = match &target.kubeconfig {
             Some(file) => {
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// The sites that `status` shows.
-    pub async fn sites(&self, name: Option<&str>, all: bool) -> Result<Vec<Site>, Failure> {
+    pub(crate) async fn sites(&self, name: Option<&str>, all: bool) -> Result<Vec<Site>, Failure> {
         if let Some(name) = name {
             if all {
                 return Err(Failure::error("a name cannot be combined with --all-namespaces; use -n"));
@@ -128,7 +128,7 @@ impl Cluster {
     }
 
     /// One site by its name.
-    pub async fn site(&self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site(&self, name: &str) -> Result<Site, Failure> {
         let (clusters, nodes): (Api<GarageCluster>, Api<GarageNode>) = (self.api(), self.api());
         let params = ListParams::default();
         let (cluster, nodes) = futures::try_join!(
@@ -140,29 +140,29 @@ impl Cluster {
 
     /// With a test's client.
     #[cfg(test)]
-    pub fn with(client: kube::Client, namespace: &str) -> Self {
+    pub(crate) fn with(client: kube::Client, namespace: &str) -> Self {
         Self(site_requests::Api::new(client, namespace.to_owned(), HAND_FIELD_MANAGER))
     }
 
     /// The selected namespace.
-    pub fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         &self.namespace
     }
 
     /// The operator's Deployments in all namespaces.
-    pub async fn operators(&self) -> Result<Vec<Deployment>, Failure> {
+    pub(crate) async fn operators(&self) -> Result<Vec<Deployment>, Failure> {
         let ours = ListParams::default().labels(&format!("{}={}", label::APP_NAME, label::APP_NAME_HOLDFAST));
         Ok(self.call("deployments", "", Api::all(self.client.clone()).list(&ours)).await?.items)
     }
 
     /// A Lease, if it exists.
-    pub async fn lease(&self, lease: &LeaseName) -> Result<Option<Lease>, Failure> {
+    pub(crate) async fn lease(&self, lease: &LeaseName) -> Result<Option<Lease>, Failure> {
         let api = Api::namespaced(self.client.clone(), &lease.namespace);
         self.call("leases", &lease.name, api.get_opt(&lease.name)).await
     }
 
     /// A site's Pods, and the Nodes of these and of its members.
-    pub async fn machines(&self, site: &Site) -> Result<Machines, Failure> {
+    pub(crate) async fn machines(&self, site: &Site) -> Result<Machines, Failure> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let own = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), site.namespace());
@@ -180,17 +180,17 @@ impl Cluster {
     }
 
     /// `namespace/name` of a site in the selected namespace.
-    pub fn full_name(&self, name: &str) -> String {
+    pub(crate) fn full_name(&self, name: &str) -> String {
         format!("{}/{name}", self.namespace)
     }
 
     /// The name of the only site of the namespace.
-    pub async fn only(&self) -> Result<String, Failure> {
+    pub(crate) async fn only(&self) -> Result<String, Failure> {
         self.only_or(code::ERROR).await
     }
 
     /// The same, with the exit code for a namespace that has several.
-    pub async fn only_or(&self, code: u8) -> Result<String, Failure> {
+    pub(crate) async fn only_or(&self, code: u8) -> Result<String, Failure> {
         let sites = self.sites(None, false).await?;
         let names: Vec<&str> =
             sites.iter().filter_map(|site| site.cluster.metadata.name.as_deref()).collect();
@@ -208,7 +208,7 @@ impl Cluster {
     ///
     /// The site may change while the user answers. It is then validated again, and the plan is applied only if it is still the
     /// one that was shown. Otherwise, after another user completed the replacement, the request would name the new disk.
-    pub async fn perform(
+    pub(crate) async fn perform(
         &self,
         name: &str,
         plan: impl Fn(&Site) -> Result<Plan, site_requests::Error>,
@@ -242,7 +242,7 @@ impl Cluster {
     }
 
     /// Sends a merge patch of a GarageCluster.
-    pub async fn patch_site(
+    pub(crate) async fn patch_site(
         &self,
         name: &str,
         patch: &serde_json::Value,
@@ -258,7 +258,7 @@ impl Cluster {
     }
 
     /// Sends a merge patch of a GarageNode.
-    pub async fn patch_garage_node(
+    pub(crate) async fn patch_garage_node(
         &self,
         name: &str,
         patch: &serde_json::Value,

@@ -10,7 +10,12 @@ use crate::Failure;
 
 impl Cluster {
     /// Sends the merge patch that requests a rebuild. Returns false if the site is no longer at the patch's resource version.
-    pub async fn request_rebuild(&self, name: &str, patch: &Value, dry_run: bool) -> Result<bool, Failure> {
+    pub(crate) async fn request_rebuild(
+        &self,
+        name: &str,
+        patch: &Value,
+        dry_run: bool,
+    ) -> Result<bool, Failure> {
         let params = PatchParams {
             dry_run,
             field_manager: Some(HAND_FIELD_MANAGER.to_owned()),

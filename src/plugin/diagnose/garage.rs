@@ -19,7 +19,7 @@ const OFFLINE: [&str; 3] = ["server", "offline-repair", "convert-db"];
 
 /// The arguments of `garage`.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// Use this member, even if it is not healthy: its GarageNode, POOL/NODE, or the name of its Node
@@ -31,7 +31,7 @@ pub struct Arguments {
 }
 
 /// Replaces this process with kubectl, which therefore gets the standard streams and the signals. Returns only on failure.
-pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
     if let Some(offline) = subcommand(&arguments.words).filter(|word| OFFLINE.iter().any(|it| word == it)) {
         return Err(Failure::with(
             code::ACT,
@@ -84,7 +84,7 @@ pub(super) fn command(target: &Target, namespace: &str, pod: &str) -> Command {
 }
 
 /// The same for a container of any name.
-pub fn exec(target: &Target, namespace: &str, pod: &str, container: &str) -> Command {
+pub(crate) fn exec(target: &Target, namespace: &str, pod: &str, container: &str) -> Command {
     let mut kubectl = Command::new("kubectl");
     kubectl.args(["exec", "--stdin", "--namespace", namespace, "--container", container]);
     if let Some(context) = &target.context {

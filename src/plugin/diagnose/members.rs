@@ -16,11 +16,11 @@ use crate::{Failure, request};
 use holdfast_terminal::code;
 
 /// The container of a member's Pod that runs Garage.
-pub const GARAGE: &str = "garage";
+pub(crate) const GARAGE: &str = "garage";
 
 /// A member in which Garage runs.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Chosen {
+pub(crate) struct Chosen {
     pub member: MemberName,
     pub pod: String,
     /// Why its answers may be wrong. Only a member that was named can have a fault.
@@ -28,7 +28,7 @@ pub struct Chosen {
 }
 
 /// The member that is named, or else a healthy one. Members that have caught up and are not about to restart come first.
-pub fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<Chosen, Failure> {
+pub(crate) fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<Chosen, Failure> {
     let named = named.map(|word| request::member_named(site, word)).transpose()?;
     let mut members: Vec<(MemberName, &GarageNode)> =
         site.members().filter_map(|node| Some((node.member()?, node))).collect();

@@ -18,7 +18,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The arguments of `missing-blocks`.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// The member that asks the others, even if it is not healthy [default: a healthy one]
@@ -39,7 +39,7 @@ enum Output {
 }
 
 /// Prints the list; the exit code says whether a block is missing.
-pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
     let (site, chosen) =
         garage::choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
     let call = async |call: Call| {
@@ -73,7 +73,7 @@ pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Resul
 }
 
 /// Makes one call with a command that runs Garage, and returns the response.
-pub async fn json_api(
+pub(crate) async fn json_api(
     mut garage: Command,
     endpoint: &str,
     payload: &serde_json::Value,

@@ -11,7 +11,7 @@ use crate::cli::{Cli, Command};
 use crate::cluster::Cluster;
 
 /// The namespace `objects` of a server that answers a path and a query with a code and a body. Any code but 200 gets a `Status`.
-pub fn api(answer: impl Fn(&str, &str) -> (u16, Vec<u8>) + Send + 'static) -> Cluster {
+pub(crate) fn api(answer: impl Fn(&str, &str) -> (u16, Vec<u8>) + Send + 'static) -> Cluster {
     let service = move |request: http::Request<Body>| {
         let (code, mut body) = answer(request.uri().path(), request.uri().query().unwrap_or_default());
         if code != 200 {
@@ -27,7 +27,7 @@ pub fn api(answer: impl Fn(&str, &str) -> (u16, Vec<u8>) + Send + 'static) -> Cl
 }
 
 /// Parses a diagnostic command.
-pub fn parse(line: &str) -> super::Command {
+pub(crate) fn parse(line: &str) -> super::Command {
     match Cli::try_parse_from(["kubectl-holdfast"].into_iter().chain(line.split_whitespace()))
         .unwrap()
         .command

@@ -7,19 +7,19 @@ mod missing_blocks;
 #[cfg(test)]
 mod mock;
 mod report;
-pub mod restart;
+pub(crate) mod restart;
 
 use clap::Subcommand;
 
-pub use self::garage::exec;
-pub use self::missing_blocks::json_api;
+pub(crate) use self::garage::exec;
+pub(crate) use self::missing_blocks::json_api;
 use crate::Failure;
 use crate::cli::Target;
 use crate::cluster::Cluster;
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Print the logs of a site's members, or of the operator
     ///
     /// The lines of several Pods are merged by time, and start with the name of their member or Pod. If a log cannot be read, the others
@@ -73,7 +73,7 @@ pub enum Command {
 }
 
 /// Runs one of the commands.
-pub async fn run(api: &Cluster, target: &Target, command: Command) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, target: &Target, command: Command) -> Result<(), Failure> {
     match command {
         Command::Logs(arguments) => Box::pin(logs::run(api, &arguments)).await,
         Command::Garage(arguments) => Box::pin(garage::run(api, target, &arguments)).await,

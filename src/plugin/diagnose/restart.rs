@@ -21,7 +21,7 @@ use holdfast_reconciler::site_requests::Error;
 
 /// The arguments of `restart`.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The site.
     #[command(flatten)]
     of: OfSite,
@@ -37,7 +37,7 @@ pub struct Arguments {
 }
 
 /// Requests the restart, and waits for it if asked to.
-pub async fn run(api: &Cluster, arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: Arguments) -> Result<(), Failure> {
     let name = arguments.of.site(api).await?;
     let at = time_after(&api.site_pods(&name).await?, Timestamp::now());
     let mode = request::Mode::of(arguments.dry_run, arguments.wait.wait);
@@ -114,7 +114,7 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
 }
 
 /// `wait --for restart`.
-pub fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &Site) -> Verdict {
     let requested = match site.cluster.annotation(RESTART_AT).map(RestartRequest::parse) {
         Some(Ok(Some(RestartRequest(at)))) => at,
         Some(Err(why)) => return Verdict::Act(format!("{RESTART_AT} is ignored: {why}")),

@@ -1,7 +1,7 @@
 //! Runs a Pod that changes files on the disks of a held member, and removes it.
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
 use std::time::Duration;
 
@@ -12,19 +12,23 @@ use tokio::time::Instant;
 use self::spec::CONTAINER;
 use crate::Failure;
 use crate::cluster::{Cluster, Namespaced};
-pub use holdfast_reconciler::operations::replace_disk::helper_pod::*;
+pub(crate) use holdfast_reconciler::operations::replace_disk::helper_pod::*;
 use holdfast_terminal::code;
 
 /// [`DEADLINE_SECONDS`] as a duration.
-pub const DEADLINE: Duration = Duration::from_secs(DEADLINE_SECONDS as u64);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(DEADLINE_SECONDS as u64);
 /// For how long a pull may fail. The kubelet tries it three times by then.
 const PULL: Duration = Duration::from_secs(45);
-pub const POLL: Duration = Duration::from_secs(1);
+pub(crate) const POLL: Duration = Duration::from_secs(1);
 /// How long the deletion of an object is awaited.
 const DELETION: Duration = Duration::from_secs(120);
 
 /// Returns the container's termination message, or why it did not succeed. `limit` applies once it runs.
-pub async fn run(api: &Cluster, pod: &Pod, limit: Duration) -> Result<Result<String, String>, Failure> {
+pub(crate) async fn run(
+    api: &Cluster,
+    pod: &Pod,
+    limit: Duration,
+) -> Result<Result<String, String>, Failure> {
     let name = api.create(pod).await?.name_any();
     eprintln!("waiting for Pod {name}");
     let begun = Instant::now();
@@ -58,14 +62,14 @@ pub async fn run(api: &Cluster, pod: &Pod, limit: Duration) -> Result<Result<Str
 }
 
 /// A Pod that mounts a claim delays its deletion, also after it has ended.
-pub async fn remove(api: &Cluster, name: &str) -> Result<(), Failure> {
+pub(crate) async fn remove(api: &Cluster, name: &str) -> Result<(), Failure> {
     let Some(pod) = api.get::<Pod>(name).await? else { return Ok(()) };
     api.delete(&pod, None).await?;
     await_deletion(api, &pod).await
 }
 
 /// Waits until exactly this object is gone.
-pub async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<(), Failure> {
+pub(crate) async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<(), Failure> {
     let (name, deadline) = (object.name_any(), Instant::now() + DELETION);
     while let Some(left) = api.get::<K>(&name).await?.filter(|now| now.uid() == object.uid()) {
         if Instant::now() > deadline {

@@ -11,7 +11,7 @@ use super::script;
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::{Step, Task};
 
 /// For a member of this release with these further fields in its Pod spec.
-pub fn helper(image: &str, fields: &serde_json::Value) -> super::Helper {
+pub(crate) fn helper(image: &str, fields: &serde_json::Value) -> super::Helper {
     use holdfast_crds::storage::start::{CHECK_DISKS, TASK_FORMAT};
     let check = serde_json::json!({"name": CHECK_DISKS, "image": "operator:1", "env": [{"name": TASK_FORMAT.0, "value": TASK_FORMAT.1}]});
     let mut template = serde_json::json!({"initContainers": [check], "containers": [{"name": "garage"}]});
@@ -21,18 +21,18 @@ pub fn helper(image: &str, fields: &serde_json::Value) -> super::Helper {
 
 /// What runs a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Program {
+pub(crate) enum Program {
     /// The code of the operator's image.
     Own,
     /// The script, with the tools of BusyBox first on its PATH where that is installed.
     Script,
 }
 
-pub const BOTH: [Program; 2] = [Program::Own, Program::Script];
+pub(crate) const BOTH: [Program; 2] = [Program::Own, Program::Script];
 
 impl Program {
     /// Returns all that it printed. The script runs in `folder`, and prefers the programs in its subdirectory `first`.
-    pub fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
+    pub(crate) fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
         let (is_done, console) = if self == Self::Own {
             let mut lines = Vec::new();
             let result = crate::disks::run(task, Timestamp::now(), &mut lines);

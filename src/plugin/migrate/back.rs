@@ -146,7 +146,7 @@ fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
 }
 
 /// Removes the conditions that nobody would update, and the requests that would take effect again without their records.
-pub fn clean_up(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
+pub(crate) fn clean_up(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let is_shared = inventory.previous_runs();
     // While garage-operator runs, a hold or a replacement may be its own.
     let requests = RequestKind::all().filter(|kind| !is_shared || !kind.spec().names_member);

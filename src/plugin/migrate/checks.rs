@@ -23,7 +23,7 @@ use super::{image, network, steps};
 
 /// The lines of the report.
 #[derive(Debug, Default)]
-pub struct Findings {
+pub(crate) struct Findings {
     /// What each site consists of.
     pub sites: Vec<String>,
     /// What could break a running site.
@@ -37,7 +37,7 @@ pub struct Findings {
 }
 
 /// Which operators are installed.
-pub fn installed(inventory: &Inventory) -> Vec<String> {
+pub(crate) fn installed(inventory: &Inventory) -> Vec<String> {
     let mut lines = Vec::new();
     for (product, deployments) in
         [(previous::NAME, &inventory.previous), (label::APP_NAME_HOLDFAST, &inventory.ours)]
@@ -56,7 +56,7 @@ pub fn installed(inventory: &Inventory) -> Vec<String> {
 }
 
 /// The same, with the webhook configurations that a migration must remove.
-pub fn operators(inventory: &Inventory) -> Vec<String> {
+pub(crate) fn operators(inventory: &Inventory) -> Vec<String> {
     let mut lines = installed(inventory);
     let effect = if inventory.previous_runs() {
         "must be removed with garage-operator"
@@ -67,7 +67,7 @@ pub fn operators(inventory: &Inventory) -> Vec<String> {
     lines
 }
 
-pub fn check(inventory: &Inventory) -> Findings {
+pub(crate) fn check(inventory: &Inventory) -> Findings {
     let mut found = Findings { pending: inventory.doubts.clone(), ..Findings::default() };
     if inventory.cluster_crd().is_some() && !inventory.has_usable_crd() {
         let what =

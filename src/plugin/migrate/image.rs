@@ -63,7 +63,7 @@ fn pull_secrets<'a>(cluster: &'a Value, pod: &'a Value) -> Vec<&'a Value> {
     secrets
 }
 
-pub fn check(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Findings) {
+pub(crate) fn check(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Findings) {
     let Some((image, operator)) = init_image(inventory) else { return };
     for pod in inventory.members(cluster) {
         let mut reasons = states(pod, image).map(|state| text(&state["waiting"]["reason"]));
@@ -95,7 +95,7 @@ pub fn check(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Fin
 }
 
 /// Commands that pull the image as the members would, on each Node that is in doubt.
-pub fn trials(inventory: &Inventory, cluster: &Value, tools: &Tools) -> Vec<String> {
+pub(crate) fn trials(inventory: &Inventory, cluster: &Value, tools: &Tools) -> Vec<String> {
     let Some((image, _)) = init_image(inventory) else { return Vec::new() };
     let pod_name = format!("{}-pull", label::APP_NAME_HOLDFAST);
     let trial = |(node, pod): (&str, &Value)| {

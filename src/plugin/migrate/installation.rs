@@ -8,14 +8,14 @@ use super::inventory::{
 };
 use super::steps::{Instruction, Tools, step, word, words};
 
-pub const KEEP: &str = "helm.sh/resource-policy";
-pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
-pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
+pub(crate) const KEEP: &str = "helm.sh/resource-policy";
+pub(crate) const RELEASE_NAME: &str = "meta.helm.sh/release-name";
+pub(crate) const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
 /// The namespace and name of a Helm release.
-pub type Release<'a> = (&'a str, &'a str);
+pub(crate) type Release<'a> = (&'a str, &'a str);
 
-pub fn release(object: &Value) -> Option<Release<'_>> {
+pub(crate) fn release(object: &Value) -> Option<Release<'_>> {
     annotation(object, RELEASE_NAMESPACE).zip(annotation(object, RELEASE_NAME))
 }
 
@@ -31,7 +31,7 @@ fn is_kept(crd: &Value) -> bool {
 
 /// A tool that restores what is in Git, and prunes what has left it.
 #[derive(Debug, Clone, Copy)]
-pub struct GitOps {
+pub(crate) struct GitOps {
     pub name: &'static str,
     /// The annotation that exempts an object from pruning.
     pub protection: (&'static str, &'static str),
@@ -42,7 +42,7 @@ const ARGO: GitOps =
     GitOps { name: "Argo CD", protection: ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false") };
 
 /// One Deployment of either operator, or a StatefulSet that runs Garage, with whatever installed it.
-pub struct Installation<'a> {
+pub(crate) struct Installation<'a> {
     inventory: &'a Inventory,
     product: &'static str,
     pub deployment: &'a Value,
@@ -51,7 +51,7 @@ pub struct Installation<'a> {
 }
 
 impl<'a> Installation<'a> {
-    pub fn new(inventory: &'a Inventory, product: &'static str, deployment: &'a Value) -> Self {
+    pub(crate) fn new(inventory: &'a Inventory, product: &'static str, deployment: &'a Value) -> Self {
         let has_label = |key| label_of(deployment, key).is_some();
         let mut managers = items(&deployment["metadata"]["managedFields"]).map(|it| text(&it["manager"]));
         let gitops = if has_label("helm.toolkit.fluxcd.io/name") || has_label(flux::KUSTOMIZATION) {
@@ -77,7 +77,7 @@ impl<'a> Installation<'a> {
 
     /// The release, if `helm uninstall` removes only the operator. Once another release has taken the CRDs over, they no longer show
     /// what this release's manifest says.
-    pub fn uninstallable(&self) -> Option<Release<'a>> {
+    pub(crate) fn uninstallable(&self) -> Option<Release<'a>> {
         let own = self.release.filter(|_| self.gitops.is_none() && self.bystander().is_none())?;
         let is_its = |crd: &&Value| release(crd) == Some(own);
         let keeps_crds = self.inventory.cluster_crd().is_some_and(|crd| is_its(&crd))
@@ -86,7 +86,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The steps after which it has no Pod.
-    pub fn stop(&self, tools: &Tools) -> Vec<Instruction> {
+    pub(crate) fn stop(&self, tools: &Tools) -> Vec<Instruction> {
         let Self { product, deployment, .. } = *self;
         if !has_pods(deployment) {
             return Vec::new();
@@ -150,7 +150,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The warning about a stopped installation.
-    pub fn hazard(&self) -> String {
+    pub(crate) fn hazard(&self) -> String {
         format!(
             "{} is still installed ({}). Removing it in the way that it was installed can delete the CRDs, and every site with them; \
              use the steps that this command prints when the migration is complete",
@@ -160,7 +160,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The steps that remove a stopped installation. The Deployment goes last, so that they are printed until all have run.
-    pub fn remove(&self, tools: &Tools) -> Vec<Instruction> {
+    pub(crate) fn remove(&self, tools: &Tools) -> Vec<Instruction> {
         let Self { product, deployment, .. } = *self;
         let kubectl = tools.kubectl_in(namespace(deployment));
         let mut commands = Vec::new();
@@ -199,7 +199,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The command after which Helm no longer knows the release, and so can delete nothing of it.
-    pub fn delete_records(&self, tools: &Tools) -> Option<String> {
+    pub(crate) fn delete_records(&self, tools: &Tools) -> Option<String> {
         let (place, own) = self.release?;
         // Flux stores a release beside its HelmRelease.
         let storage = label_of(self.deployment, "helm.toolkit.fluxcd.io/namespace").unwrap_or(place);
@@ -229,7 +229,7 @@ fn records<'a>(inventory: &'a Inventory, own: Release<'a>) -> impl Iterator<Item
 }
 
 /// The releases without an operator whose removal could delete a CRD.
-pub fn abandoned(inventory: &Inventory) -> Vec<Release<'_>> {
+pub(crate) fn abandoned(inventory: &Inventory) -> Vec<Release<'_>> {
     let has_operator = |own: &Release<'_>| {
         inventory.previous.iter().chain(&inventory.ours).any(|it| release(it) == Some(*own))
     };
@@ -242,7 +242,7 @@ pub fn abandoned(inventory: &Inventory) -> Vec<Release<'_>> {
 }
 
 /// Deletes the webhook configurations that do not go away with an uninstall of the `stopped` installations.
-pub fn delete_webhooks(
+pub(crate) fn delete_webhooks(
     product: &str,
     webhooks: &[Value],
     stopped: &[Installation<'_>],

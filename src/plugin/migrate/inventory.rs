@@ -18,7 +18,7 @@ const WEBHOOKS: [Resource<'_>; 2] = [
 
 /// Everything that was read, as the API server sent it.
 #[derive(Debug, Default, Clone)]
-pub struct Inventory {
+pub(crate) struct Inventory {
     /// The CRDs of the API group.
     pub crds: Vec<Value>,
     /// The Deployments of garage-operator.
@@ -58,7 +58,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    pub async fn read(api: &Cluster) -> Result<Self, Failure> {
+    pub(crate) async fn read(api: &Cluster) -> Result<Self, Failure> {
         let mut found = Self::default();
         for deployment in api.list_all(Resource("apps/v1", "Deployment", "deployments"), "").await? {
             if deployment["metadata"]["labels"][label::APP_NAME] == label::APP_NAME_HOLDFAST {
@@ -121,41 +121,41 @@ impl Inventory {
         Ok(())
     }
 
-    pub fn crd(&self, kind: &str) -> Option<&Value> {
+    pub(crate) fn crd(&self, kind: &str) -> Option<&Value> {
         self.crds.iter().find(|crd| crd["spec"]["names"]["kind"] == kind)
     }
 
     /// The CRD of GarageCluster.
-    pub fn cluster_crd(&self) -> Option<&Value> {
+    pub(crate) fn cluster_crd(&self) -> Option<&Value> {
         self.crd("GarageCluster")
     }
 
     /// Whether GarageClusters are stored in the version that this operator stores.
-    pub fn has_usable_crd(&self) -> bool {
+    pub(crate) fn has_usable_crd(&self) -> bool {
         self.cluster_crd().is_some_and(|crd| stored_version(crd)["name"] == "v1beta2")
     }
 
-    pub fn previous_runs(&self) -> bool {
+    pub(crate) fn previous_runs(&self) -> bool {
         self.previous.iter().any(has_pods)
     }
 
-    pub fn ours_runs(&self) -> bool {
+    pub(crate) fn ours_runs(&self) -> bool {
         self.ours.iter().any(has_pods)
     }
 
     /// The Pods of a site that run Garage.
-    pub fn members<'a>(&'a self, cluster: &'a Value) -> impl Iterator<Item = &'a Value> {
+    pub(crate) fn members<'a>(&'a self, cluster: &'a Value) -> impl Iterator<Item = &'a Value> {
         self.pods.iter().filter(move |pod| belongs_to(pod, cluster) && !garage_container(pod).is_null())
     }
 
     /// Whether this operator has taken the other's place.
-    pub fn is_switched(&self) -> bool {
+    pub(crate) fn is_switched(&self) -> bool {
         !self.ours.is_empty() && !self.previous_runs()
     }
 }
 
 /// The chart's `nameOverride` changes the label, and a mirror changes the image's registry.
-pub fn is_previous(deployment: &Value) -> bool {
+pub(crate) fn is_previous(deployment: &Value) -> bool {
     let is_its_image = |container: &Value| {
         let name = text(&container["image"]).rsplit('/').next().unwrap_or_default();
         name.split([':', '@']).next() == Some(previous::NAME)
@@ -165,62 +165,62 @@ pub fn is_previous(deployment: &Value) -> bool {
 }
 
 /// Whether a Deployment has a Pod, or will get one.
-pub fn has_pods(deployment: &Value) -> bool {
+pub(crate) fn has_pods(deployment: &Value) -> bool {
     deployment["spec"]["replicas"] != 0
         || deployment["status"]["replicas"].as_i64().is_some_and(|pods| pods > 0)
 }
 
-pub fn is_deleted(object: &Value) -> bool {
+pub(crate) fn is_deleted(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
 /// The entry of `spec.versions` in which a CRD's objects are stored, or null.
-pub fn stored_version(crd: &Value) -> &Value {
+pub(crate) fn stored_version(crd: &Value) -> &Value {
     items(&crd["spec"]["versions"]).find(|version| version["storage"] == true).unwrap_or(&Value::Null)
 }
 
 /// The container of a Pod that runs Garage, or null.
-pub fn garage_container(pod: &Value) -> &Value {
+pub(crate) fn garage_container(pod: &Value) -> &Value {
     items(&pod["spec"]["containers"]).find(|it| it["name"] == "garage").unwrap_or(&Value::Null)
 }
 
 /// The containers of a Deployment.
-pub fn containers(deployment: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn containers(deployment: &Value) -> impl Iterator<Item = &Value> {
     items(&deployment["spec"]["template"]["spec"]["containers"])
 }
 
 /// A string, or an empty one.
-pub fn text(value: &Value) -> &str {
+pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// The elements of a list, or none.
-pub fn items(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-pub fn name(object: &Value) -> &str {
+pub(crate) fn name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
-pub fn namespace(object: &Value) -> &str {
+pub(crate) fn namespace(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
 }
 
-pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+pub(crate) fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
-pub fn label_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+pub(crate) fn label_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["labels"][key].as_str()
 }
 
-pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
+pub(crate) fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     items(&object["status"]["conditions"]).find(|condition| condition["type"] == kind)
 }
 
 /// `KIND NAMESPACE/NAME`.
-pub fn title(object: &Value) -> String {
+pub(crate) fn title(object: &Value) -> String {
     match namespace(object) {
         "" => format!("{} {}", text(&object["kind"]), name(object)),
         namespace => format!("{} {namespace}/{}", text(&object["kind"]), name(object)),
@@ -228,7 +228,7 @@ pub fn title(object: &Value) -> String {
 }
 
 /// Whether an object belongs to a cluster, by its `clusterRef` or else by its label.
-pub fn belongs_to(object: &Value, cluster: &Value) -> bool {
+pub(crate) fn belongs_to(object: &Value, cluster: &Value) -> bool {
     let reference = &object["spec"]["clusterRef"];
     let of = reference["name"].as_str().or_else(|| object["metadata"]["labels"][label::CLUSTER].as_str());
     let place =
@@ -237,6 +237,6 @@ pub fn belongs_to(object: &Value, cluster: &Value) -> bool {
 }
 
 /// Whether a Pod or a GarageNode belongs to a gateway.
-pub fn is_gateway(object: &Value) -> bool {
+pub(crate) fn is_gateway(object: &Value) -> bool {
     object["spec"]["gateway"] == true || label_of(object, label::TIER) == Some(label::TIER_GATEWAY)
 }

@@ -7,7 +7,7 @@ mod image;
 mod installation;
 mod inventory;
 mod network;
-pub mod stateful_set;
+pub(crate) mod stateful_set;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -38,13 +38,13 @@ enum Verdict {
 
 /// Which operator is to run the sites.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
+pub(crate) enum Direction {
     Here,
     Back,
 }
 
 /// Prints the report. With `verify`, only a complete migration is a success.
-pub async fn run(
+pub(crate) async fn run(
     api: &Cluster,
     target: &Target,
     from: &stateful_set::Arguments,

@@ -79,7 +79,7 @@ fn obstacles<'a>(
 }
 
 /// A warning for each set of policies that stands between the operator and a member of this site.
-pub fn warnings(inventory: &Inventory, cluster: &Value) -> BTreeSet<String> {
+pub(crate) fn warnings(inventory: &Inventory, cluster: &Value) -> BTreeSet<String> {
     // Before the installation, the operator is assumed to be where the printed steps put it.
     let planned =
         json!({label::APP_NAME: label::APP_NAME_HOLDFAST, label::APP_INSTANCE: label::APP_NAME_HOLDFAST});

@@ -12,33 +12,33 @@ use super::inventory::{
 use super::{back, image};
 use crate::cli::Target;
 
-pub const INJECT_CA: &str = "cert-manager.io/inject-ca-from";
+pub(crate) const INJECT_CA: &str = "cert-manager.io/inject-ca-from";
 /// Where the printed steps install the operator.
-pub const DEFAULT_NAMESPACE: &str = "garage-holdfast";
+pub(crate) const DEFAULT_NAMESPACE: &str = "garage-holdfast";
 /// Helm 4 otherwise refuses to change a field of a CRD that another tool has set.
-pub const FORCE: &str = "--server-side=true --force-conflicts";
-pub const FORCE_NOTE: &str = "With Helm 3, leave out the last two flags.";
+pub(crate) const FORCE: &str = "--server-side=true --force-conflicts";
+pub(crate) const FORCE_NOTE: &str = "With Helm 3, leave out the last two flags.";
 
 /// What to do, and its commands.
 #[derive(Debug, Clone)]
-pub struct Instruction {
+pub(crate) struct Instruction {
     pub what: String,
     pub commands: Vec<String>,
 }
 
-pub fn step(what: &str, commands: Vec<String>) -> Instruction {
+pub(crate) fn step(what: &str, commands: Vec<String>) -> Instruction {
     Instruction { what: what.to_owned(), commands }
 }
 
 /// The flags that make a printed command reach the cluster that was checked.
 #[derive(Debug, Default)]
-pub struct Tools {
+pub(crate) struct Tools {
     kubectl: String,
     helm: String,
 }
 
 impl Tools {
-    pub fn new(target: &Target) -> Self {
+    pub(crate) fn new(target: &Target) -> Self {
         let flag = |name: &str, value: Option<&str>| {
             value.map(|it| format!(" --{name} {}", word(it))).unwrap_or_default()
         };
@@ -58,43 +58,43 @@ impl Tools {
         Self { kubectl, helm }
     }
 
-    pub fn kubectl(&self) -> String {
+    pub(crate) fn kubectl(&self) -> String {
         format!("kubectl{}", self.kubectl)
     }
 
-    pub fn kubectl_in(&self, namespace: &str) -> String {
+    pub(crate) fn kubectl_in(&self, namespace: &str) -> String {
         format!("{} -n {}", self.kubectl(), word(namespace))
     }
 
-    pub fn helm(&self) -> String {
+    pub(crate) fn helm(&self) -> String {
         format!("helm{}", self.helm)
     }
 
-    pub fn plugin(&self, arguments: &str) -> String {
+    pub(crate) fn plugin(&self, arguments: &str) -> String {
         format!("kubectl holdfast{} {arguments}", self.kubectl)
     }
 
-    pub fn confirm(&self, flags: &str) -> Instruction {
+    pub(crate) fn confirm(&self, flags: &str) -> Instruction {
         step("Confirm the result.", vec![self.plugin(&format!("migrate {flags}"))])
     }
 }
 
 /// One word of a shell command. Control characters become spaces, so that each command stays on one line.
-pub fn word(text: &str) -> String {
+pub(crate) fn word(text: &str) -> String {
     quote(&text.replace(char::is_control, " "))
 }
 
-pub fn words<'a>(all: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn words<'a>(all: impl Iterator<Item = &'a str>) -> String {
     all.map(word).collect::<Vec<_>>().join(" ")
 }
 
 /// The installations of garage-operator.
-pub fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {
+pub(crate) fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {
     inventory.previous.iter().map(|it| Installation::new(inventory, previous::NAME, it)).collect()
 }
 
 /// The steps that have not been run yet.
-pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
+pub(crate) fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
     let Tools { kubectl, helm } = tools;
     let mut steps: Vec<Instruction> = installations(inventory).iter().flat_map(|it| it.stop(tools)).collect();
     steps.extend(delete_webhooks(inventory, tools));
@@ -156,7 +156,7 @@ fn cluster_domain(inventory: &Inventory) -> Option<&str> {
     of_flag.or_else(of_sites).filter(|domain| !domain.is_empty() && *domain != "cluster.local")
 }
 
-pub fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
+pub(crate) fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     installation::delete_webhooks(previous::NAME, &inventory.webhooks, &installations(inventory), tools)
 }
 
@@ -209,7 +209,7 @@ fn replace_bucket_crds(inventory: &Inventory, tools: &Tools) -> Option<Instructi
 }
 
 /// What is left to do on sites that were adopted.
-pub fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
+pub(crate) fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
     let flags = &tools.kubectl;
     let (mut pulls, mut proofs, mut tokens) = (Vec::new(), Vec::new(), Vec::new());
     for cluster in inventory.clusters.iter().filter(|it| !it["spec"]["storage"].is_null()) {

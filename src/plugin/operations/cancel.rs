@@ -14,7 +14,7 @@ use holdfast_terminal::code;
 
 /// The command line.
 #[derive(Debug, clap::Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfSite,
     /// Which operation, as `status` names it [default: the only one that is open]
@@ -60,7 +60,7 @@ fn choose(site: &Site, named: Option<Kind>) -> Result<Activity, Failure> {
 }
 
 /// Runs the command.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let cluster = arguments.of.site(api).await?;
     let site = Box::pin(api.site(&cluster)).await?;
     let Activity { kind, stage, member, what, .. } = choose(&site, arguments.operation)?;

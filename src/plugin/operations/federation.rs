@@ -14,7 +14,7 @@ use crate::verdict::Verdict;
 use holdfast_terminal::style::{Cell, Style, columns, span};
 
 /// One line for each site.
-pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
+pub(crate) fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
     let ago = |time: Time| span(now.as_second() - time.as_second());
     let holder = federation.holder().map(|(site, _)| &site.id);
     let row = |site: &SiteReport| {
@@ -53,7 +53,7 @@ pub fn table(federation: &Federation, style: Style, now: Timestamp) -> String {
 
 /// The request of one wait.
 #[derive(Debug, Default)]
-pub struct TurnRequest {
+pub(crate) struct TurnRequest {
     token: Option<String>,
     /// The user may not make one.
     is_refused: bool,
@@ -77,7 +77,12 @@ impl TurnRequest {
     }
 
     /// Asks for the turn if the site needs one. Returns what the user must be told.
-    pub async fn renew(&mut self, api: &Cluster, name: &str, cluster: &GarageCluster) -> Option<String> {
+    pub(crate) async fn renew(
+        &mut self,
+        api: &Cluster,
+        name: &str,
+        cluster: &GarageCluster,
+    ) -> Option<String> {
         if !self.is_due(cluster) {
             return None;
         }
@@ -100,7 +105,7 @@ impl TurnRequest {
     }
 
     /// A True from before the request may be about to end.
-    pub fn check(&self, cluster: &GarageCluster, verdict: Verdict) -> Verdict {
+    pub(crate) fn check(&self, cluster: &GarageCluster, verdict: Verdict) -> Verdict {
         let seen = cluster
             .federation()
             .and_then(|it| it.requested_turn.as_ref())

@@ -1,10 +1,10 @@
 //! The commands that request, follow and cancel operations.
 
-pub mod cancel;
-pub mod content;
-pub mod factor;
-pub mod federation;
-pub mod rebuild;
-pub mod removal;
-pub mod replace_disk;
-pub mod withdraw;
+pub(crate) mod cancel;
+pub(crate) mod content;
+pub(crate) mod factor;
+pub(crate) mod federation;
+pub(crate) mod rebuild;
+pub(crate) mod removal;
+pub(crate) mod replace_disk;
+pub(crate) mod withdraw;

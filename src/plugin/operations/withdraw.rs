@@ -8,21 +8,26 @@ use crate::Failure;
 use crate::cluster::{Cluster, Site};
 use crate::operations::factor;
 use crate::request::{self, Mode, Plan};
-pub use crate::request::{short, withdraw as any};
+pub(crate) use crate::request::{short, withdraw as any};
 
 /// Reads the name of any request in the table.
-pub fn parser() -> impl TypedValueParser<Value = RequestKind> {
+pub(crate) fn parser() -> impl TypedValueParser<Value = RequestKind> {
     PossibleValuesParser::new(RequestKind::all().map(|kind| short(kind.key())))
         .try_map(|name| named(&name).ok_or("not a request"))
 }
 
 /// The request with this name, without the prefix.
-pub fn named(name: &str) -> Option<RequestKind> {
+pub(crate) fn named(name: &str) -> Option<RequestKind> {
     RequestKind::all().find(|kind| short(kind.key()) == name)
 }
 
 /// Withdraws a request of a site. That of a higher factor goes together with the factor.
-pub async fn run(api: &Cluster, cluster: &str, request: RequestKind, mode: Mode) -> Result<(), Failure> {
+pub(crate) async fn run(
+    api: &Cluster,
+    cluster: &str,
+    request: RequestKind,
+    mode: Mode,
+) -> Result<(), Failure> {
     if request == RequestKind::RaiseFactor
         && let site = Box::pin(api.site(cluster)).await?
         && factor::reversible(&site.cluster).is_some()
@@ -33,7 +38,7 @@ pub async fn run(api: &Cluster, cluster: &str, request: RequestKind, mode: Mode)
 }
 
 /// Withdraws the replacement of this member, and of no other. Its GarageNode may be gone.
-pub fn replacement(site: &Site, member: &str) -> Result<Plan, Error> {
+pub(crate) fn replacement(site: &Site, member: &str) -> Result<Plan, Error> {
     if let Some(asked) = request::requested_replacement(site).map(|request| request.pair)
         && asked.to_string() != member
         && request::member_named(site, member)? != asked

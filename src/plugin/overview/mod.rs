@@ -22,7 +22,7 @@ use crate::cluster::Site;
 use crate::report;
 
 /// One screen for a single site, or one line for each of several.
-pub fn show(sites: &[Site], buckets: &[Buckets], style: Style, now: Timestamp) -> String {
+pub(crate) fn show(sites: &[Site], buckets: &[Buckets], style: Style, now: Timestamp) -> String {
     let reports = sites.iter().zip(report::of_sites(sites, buckets));
     let all: Vec<Facts<'_>> =
         reports.map(|(site, report)| Facts::new(site, report, Time::new(now))).collect();

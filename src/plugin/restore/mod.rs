@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-pub use self::plan::Disk;
+pub(crate) use self::plan::Disk;
 use crate::cluster::{Cluster, Site};
 use crate::operands::OfMember;
 use crate::{Failure, backend, helper_pod, print, request};
@@ -22,7 +22,7 @@ const LONGEST_COPY: Duration = Duration::from_secs(6 * 3600);
 
 /// The command line.
 #[derive(Debug, clap::Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfMember,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub struct Arguments {
 }
 
 /// Runs the command.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let (_, _, pod) = Box::pin(read(api, arguments)).await?;
     if !arguments.yes && !arguments.choice.dry_run {
         request::ask(

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Site;
 use crate::{Failure, backend, helper_pod};
-pub use holdfast_reconciler::operations::replace_disk::backend::Disk;
+pub(crate) use holdfast_reconciler::operations::replace_disk::backend::Disk;
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::{Restore, Task};
 use holdfast_terminal::code;
 
@@ -23,7 +23,7 @@ const START_WITHIN: SignedDuration = SignedDuration::from_mins(15);
 
 /// The name of a snapshot, which is the time at which it began.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Name(String);
+pub(crate) struct Name(String);
 
 impl FromStr for Name {
     type Err = &'static str;
@@ -41,7 +41,7 @@ impl Name {
 
 /// What the administrator asked for.
 #[derive(Debug, Clone, Default, clap::Args)]
-pub struct Choice {
+pub(crate) struct Choice {
     /// Name of the snapshot, such as 2026-01-02T03:04:05Z [default: the newest complete one]
     #[arg(long, value_name = "NAME")]
     pub snapshot: Option<Name>,
@@ -54,7 +54,7 @@ pub struct Choice {
 }
 
 /// The Pod. `spec` says where and as whom it runs, and `disks` are the member's. It mounts them where Garage does.
-pub fn pod(
+pub(crate) fn pod(
     site: &Site,
     member: &MemberName,
     mut spec: Value,

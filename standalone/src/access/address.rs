@@ -10,7 +10,7 @@ use crate::Failure;
 
 /// An address as it was given. A name may lead to several nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address {
+pub(crate) struct Address {
     host: String,
     port: u16,
     /// Set for a node behind a reverse proxy: HTTPS, or a path prefix.
@@ -69,14 +69,14 @@ impl Address {
     }
 
     /// Where it leads now: a restarted container may have another address under its name. A URL leads to one node.
-    pub async fn resolve(&self) -> Vec<SocketAddr> {
+    pub(crate) async fn resolve(&self) -> Vec<SocketAddr> {
         let lookup = tokio::net::lookup_host((self.host.as_str(), self.port));
         let found = tokio::time::timeout(Duration::from_secs(4), lookup).await;
         found.into_iter().flatten().flatten().take(if self.url.is_some() { 1 } else { usize::MAX }).collect()
     }
 
     /// Whether the user's text refers to this address.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub(crate) fn is_called(&self, name: &str) -> bool {
         self.host == name || self.to_string() == name
     }
 

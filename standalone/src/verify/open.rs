@@ -151,7 +151,7 @@ pub(crate) fn refuse_operated(core: &Core, ignore: bool, instead: &str) -> Resul
 ///
 /// # Errors
 /// If Garage did not answer, with the addresses and causes.
-pub fn answered(observation: &Observation) -> Result<&Core, Failure> {
+pub(crate) fn answered(observation: &Observation) -> Result<&Core, Failure> {
     if observation.met.is_empty() {
         let why: Vec<String> =
             observation.nobody.iter().map(|(address, why)| format!("{address}: {why}")).collect();
@@ -173,7 +173,7 @@ fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
 }
 
 /// Detects a cluster that an operator manages. Two programs that launch repairs would mistake each other's for their own.
-pub fn operated(core: &Core) -> Option<String> {
+pub(crate) fn operated(core: &Core) -> Option<String> {
     let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
     let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
     Some(format!(

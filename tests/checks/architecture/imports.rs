@@ -9,21 +9,21 @@ use syn::visit::{self, Visit};
 use syn::{Attribute, Ident, ItemMod, ItemUse, LitStr, Macro, MetaList, UseTree};
 
 /// A path from the root of its crate, such as `["operations", "proof"]`.
-pub type Module = Vec<String>;
+pub(crate) type Module = Vec<String>;
 
 /// Each module of a crate with the paths that it names. Tests and comments are left out.
-pub struct Imports(pub BTreeMap<Module, BTreeSet<Module>>);
+pub(crate) struct Imports(pub BTreeMap<Module, BTreeSet<Module>>);
 
 impl Imports {
     /// Those of the reconciler, which several tests need and which take seconds to parse.
-    pub fn of_the_reconciler() -> &'static Self {
+    pub(crate) fn of_the_reconciler() -> &'static Self {
         static RECONCILER: std::sync::LazyLock<Imports> =
             std::sync::LazyLock::new(|| Imports::of("reconciler"));
         &RECONCILER
     }
 
     /// Reads the crate in this folder of the repository.
-    pub fn of(folder: &str) -> Self {
+    pub(crate) fn of(folder: &str) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder).join("src");
         let mut files = Vec::new();
         super::sources(&root, &mut files);
@@ -43,7 +43,7 @@ impl Imports {
     }
 
     /// For each direct child of `parent`, the siblings that it or its submodules use. Use `""` for the root of the crate.
-    pub fn among_children_of(&self, parent: &str) -> BTreeMap<&str, BTreeSet<&str>> {
+    pub(crate) fn among_children_of(&self, parent: &str) -> BTreeMap<&str, BTreeSet<&str>> {
         let parent: Module = parent.split_terminator("::").map(str::to_owned).collect();
         let child = |path| child_of(&parent, path);
         let children: BTreeSet<&str> = self.0.keys().filter_map(child).collect();
@@ -64,7 +64,9 @@ fn child_of<'a>(parent: &[String], path: &'a Module) -> Option<&'a str> {
 }
 
 /// The modules that are part of a cycle, or lie between two cycles.
-pub fn in_cycles<'a>(mut uses: BTreeMap<&'a str, BTreeSet<&'a str>>) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
+pub(crate) fn in_cycles<'a>(
+    mut uses: BTreeMap<&'a str, BTreeSet<&'a str>>,
+) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     loop {
         let before = uses.clone();
         uses.retain(|module, used| {

@@ -3,7 +3,7 @@
 
 mod argo;
 mod flux;
-pub mod rules;
+pub(crate) mod rules;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

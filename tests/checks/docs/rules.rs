@@ -12,17 +12,17 @@ const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGDWUXQYT]\d{1,3}[a-z]?)(?:$|[^\w
 const READ: [&str; 10] = ["rs", "md", "sh", "yaml", "yml", "toml", "tpl", "go", "json", "txt"];
 
 /// The files of the repository by their path, `/` between its parts.
-pub type Files = BTreeMap<String, String>;
+pub(crate) type Files = BTreeMap<String, String>;
 
 fn is_rust(path: &str) -> bool {
     Path::new(path).extension().is_some_and(|extension| extension == "rs")
 }
 
-pub fn regex(pattern: &str) -> Regex {
+pub(crate) fn regex(pattern: &str) -> Regex {
     Regex::new(pattern).unwrap()
 }
 
-pub fn read(folder: &Path, below: &str, files: &mut Files) {
+pub(crate) fn read(folder: &Path, below: &str, files: &mut Files) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();

@@ -19,19 +19,19 @@ impl Default for BackOffTimes {
 
 /// The back-off of one container.
 #[derive(Debug, Clone, Copy)]
-pub struct BackOff {
+pub(crate) struct BackOff {
     times: BackOffTimes,
     last: Option<(Instant, Duration)>,
 }
 
 impl BackOff {
     /// A container that never ended.
-    pub fn new(times: BackOffTimes) -> Self {
+    pub(crate) fn new(times: BackOffTimes) -> Self {
         Self { times, last: None }
     }
 
     /// The container ended now: how long to wait before it starts again.
-    pub fn next_delay(&mut self, now: Instant) -> Duration {
+    pub(crate) fn next_delay(&mut self, now: Instant) -> Duration {
         let fresh =
             self.last.is_none_or(|(then, _)| now.saturating_duration_since(then) > self.times.max * 2);
         let (delay, step) = match self.last {

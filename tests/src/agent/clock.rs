@@ -9,7 +9,7 @@ const FOLDERS: [&str; 2] = ["/usr/lib", "/usr/lib64"];
 const LIBRARY: &str = "faketime/libfaketime.so.1";
 
 /// The environment variables for each program that starts.
-pub fn environment(days_ahead: u32) -> Result<Vec<(String, String)>> {
+pub(crate) fn environment(days_ahead: u32) -> Result<Vec<(String, String)>> {
     if days_ahead == 0 {
         return Ok(Vec::new());
     }

@@ -19,7 +19,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 const HOLDER: &str = "sh \"$1\"; exit $?";
 
 /// A container that was started.
-pub struct Running {
+pub(crate) struct Running {
     child: Child,
     /// The main process in the test environment's PID namespace.
     pub pid: Pid,
@@ -27,7 +27,7 @@ pub struct Running {
 }
 
 /// Starts a container. The error message includes the end of its log.
-pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, String> {
+pub(crate) async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, String> {
     let text = |error: std::io::Error| format!("failed to create the container: {error}");
     for folder in [&plan.root, &folder.to_owned()] {
         std::fs::create_dir_all(folder).map_err(text)?;
@@ -78,7 +78,7 @@ pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, 
 impl Running {
     /// Waits for the end and returns the exit code, 128 + N where signal N ended it. Everything of the
     /// container is gone then: its main process is the first of a PID namespace.
-    pub async fn wait(&mut self) -> i32 {
+    pub(crate) async fn wait(&mut self) -> i32 {
         let code = match self.child.wait().await {
             Ok(status) => status.code().unwrap_or(255),
             Err(error) => {
@@ -100,7 +100,7 @@ impl Drop for Running {
 }
 
 /// Sends a signal. A process that ended already is not an error.
-pub fn send(pid: Pid, signal: Signal) {
+pub(crate) fn send(pid: Pid, signal: Signal) {
     if let Err(error) = kill(pid, signal) {
         tracing::debug!(%pid, %signal, %error, "a signal found nobody");
     }
@@ -108,7 +108,7 @@ pub fn send(pid: Pid, signal: Signal) {
 
 /// Runs a command beside a container's main process, with the same environment and rights. Returns
 /// whether it succeeded, and what it printed.
-pub async fn exec(
+pub(crate) async fn exec(
     pid: Pid,
     identity: &Identity,
     env: &[(String, String)],
@@ -138,7 +138,7 @@ pub async fn exec(
 }
 
 /// The last bytes of a file, for a message.
-pub fn tail(file: &PathBuf, bytes: usize) -> String {
+pub(crate) fn tail(file: &PathBuf, bytes: usize) -> String {
     let content = std::fs::read(file).unwrap_or_default();
     let from = content.len().saturating_sub(bytes);
     String::from_utf8_lossy(content.get(from..).unwrap_or_default()).trim().to_owned()

@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 
 /// What fields of a Pod can be referred to, beside the object itself.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub(crate) struct Place {
     /// `status.podIP`.
     pub pod_ip: String,
     /// `status.hostIP`.
@@ -16,7 +16,7 @@ pub struct Place {
 
 /// The objects that a container's environment refers to, by name; `None` where there is none.
 #[derive(Debug, Clone, Default)]
-pub struct Referred {
+pub(crate) struct Referred {
     /// Secrets.
     pub secrets: BTreeMap<String, Option<Secret>>,
     /// ConfigMaps.
@@ -24,7 +24,7 @@ pub struct Referred {
 }
 
 /// Names of the Secrets and of the ConfigMaps that an environment needs.
-pub fn references(container: &Container) -> (Vec<String>, Vec<String>) {
+pub(crate) fn references(container: &Container) -> (Vec<String>, Vec<String>) {
     let (mut secrets, mut config_maps) = (Vec::new(), Vec::new());
     for from in container.env_from.iter().flatten() {
         secrets.extend(from.secret_ref.iter().map(|reference| reference.name.clone()));
@@ -41,7 +41,7 @@ pub fn references(container: &Container) -> (Vec<String>, Vec<String>) {
 /// earlier one, and `$(NAME)` refers to earlier variables.
 ///
 /// Fails with a kubelet's message for an unresolved reference, and for unsupported sources.
-pub fn build(
+pub(crate) fn build(
     container: &Container,
     pod: &Pod,
     place: &Place,
@@ -96,7 +96,7 @@ pub fn build(
 }
 
 /// A field of the Pod by its path, as `fieldRef` and the downward API name it.
-pub fn field(pod: &Pod, place: &Place, path: &str) -> Result<String, String> {
+pub(crate) fn field(pod: &Pod, place: &Place, path: &str) -> Result<String, String> {
     let spec = pod.spec.as_ref();
     Ok(match path {
         "metadata.name" => pod.name_any(),
@@ -126,7 +126,7 @@ pub fn field(pod: &Pod, place: &Place, path: &str) -> Result<String, String> {
 }
 
 /// Replaces `$(NAME)` with the value of an earlier variable, and `$$` with `$`. Other text is unchanged.
-pub fn expand(text: &str, env: &Ordered) -> String {
+pub(crate) fn expand(text: &str, env: &Ordered) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('$') {
@@ -154,16 +154,16 @@ pub fn expand(text: &str, env: &Ordered) -> String {
 
 /// Names with values, in order, each name once.
 #[derive(Debug, Clone, Default)]
-pub struct Ordered(pub Vec<(String, String)>);
+pub(crate) struct Ordered(pub Vec<(String, String)>);
 
 impl Ordered {
     /// The value of a name.
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Sets a name, in its old place if it had one.
-    pub fn set(&mut self, name: String, value: String) {
+    pub(crate) fn set(&mut self, name: String, value: String) {
         match self.0.iter_mut().find(|(key, _)| *key == name) {
             Some((_, old)) => *old = value,
             None => self.0.push((name, value)),

@@ -22,7 +22,7 @@ pub struct Image {
 
 impl Image {
     /// An image that holds one program at a path, which is also its entrypoint.
-    pub fn program(binary: impl Into<PathBuf>, at: &str) -> Self {
+    pub(crate) fn program(binary: impl Into<PathBuf>, at: &str) -> Self {
         Self {
             files: vec![(binary.into(), at.to_owned())],
             entrypoint: vec![at.to_owned()],

@@ -48,7 +48,7 @@ use nix::unistd::Pid;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-pub use backoff::BackOffTimes;
+pub(crate) use backoff::BackOffTimes;
 pub use images::{Image, ImageTable};
 
 use crate::error::{Error, Result};
@@ -106,7 +106,7 @@ impl AgentConfig {
             node_name: node_name.to_owned(),
             labels: BTreeMap::new(),
             client,
-            api_server: (IpAddr::V4(network.host_ip()), API_PORT),
+            api_server: (IpAddr::V4(crate::network::HOST_IP), API_PORT),
             network,
             images,
             host_root,
@@ -185,7 +185,7 @@ impl Agent {
     }
 
     /// The Kubernetes Node's name.
-    pub fn node_name(&self) -> &str {
+    pub(crate) fn node_name(&self) -> &str {
         &self.node.config.node_name
     }
 
@@ -195,7 +195,7 @@ impl Agent {
     }
 
     /// Recreates the Node object. Like a kubelet, the agent does so only at startup, so a deleted Node stays absent until then.
-    pub async fn register(&self) -> Result<()> {
+    pub(crate) async fn register(&self) -> Result<()> {
         self.node
             .register()
             .await

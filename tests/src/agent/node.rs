@@ -27,7 +27,7 @@ const STATUS_SECONDS: i64 = 60;
 
 /// Why a call to the API server failed.
 #[derive(Debug, thiserror::Error)]
-pub enum CallError {
+pub(crate) enum CallError {
     /// The API server's answer, or none.
     #[error("{0}")]
     Kube(#[source] Box<kube::Error>),
@@ -38,12 +38,12 @@ pub enum CallError {
 
 impl CallError {
     /// The object is not there.
-    pub fn is_not_found(&self) -> bool {
+    pub(crate) fn is_not_found(&self) -> bool {
         matches!(self, Self::Kube(error) if matches!(&**error, kube::Error::Api(status) if status.is_not_found()))
     }
 
     /// The object changed since it was read, or has another UID.
-    pub fn is_conflict(&self) -> bool {
+    pub(crate) fn is_conflict(&self) -> bool {
         matches!(self, Self::Kube(error) if matches!(&**error, kube::Error::Api(status) if status.is_conflict()))
     }
 }
@@ -54,7 +54,7 @@ fn boot_id() -> String {
 }
 
 /// One Node, shared by all that runs on it.
-pub struct Node {
+pub(crate) struct Node {
     /// How it was configured.
     pub config: AgentConfig,
     /// Its address.
@@ -84,17 +84,17 @@ impl Node {
     }
 
     /// The client of the API server. Use it through [`Node::call`].
-    pub fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         self.config.client.clone()
     }
 
     /// Whether the test environment's root may become this user or group.
-    pub fn can_be(&self, id: i64) -> bool {
+    pub(crate) fn can_be(&self, id: i64) -> bool {
         self.ids.has(id)
     }
 
     /// The variables that give programs the Node's clock, if it differs from the host's.
-    pub fn clock(&self) -> Vec<(String, String)> {
+    pub(crate) fn clock(&self) -> Vec<(String, String)> {
         self.clock.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Waits until the Node has power and its link is up.
-    pub async fn online(&self) {
+    pub(crate) async fn online(&self) {
         let (mut link, mut power) = (self.link.clone(), self.power.subscribe());
         loop {
             // A sender is dropped only at shutdown, after which the Node never comes online.
@@ -127,12 +127,12 @@ impl Node {
     }
 
     /// Whether the Node can reach the API server.
-    pub fn is_online(&self) -> bool {
+    pub(crate) fn is_online(&self) -> bool {
         *self.link.borrow() && *self.power.borrow()
     }
 
     /// Waits until the Node cannot reach the API server.
-    pub async fn offline(&self) {
+    pub(crate) async fn offline(&self) {
         let (mut link, mut power) = (self.link.clone(), self.power.subscribe());
         tokio::select! {
             _ = link.wait_for(|up| !*up) => {}
@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Makes a call when the Node is online, with a deadline.
-    pub async fn call<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
+    pub(crate) async fn call<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
         self.online().await;
         match tokio::time::timeout(CALL_LIMIT, call).await {
             Ok(result) => result.map_err(|error| CallError::Kube(Box::new(error))),
@@ -150,7 +150,7 @@ impl Node {
     }
 
     /// Creates the Node object. An existing one is unchanged, because other clients own its labels and annotations.
-    pub async fn register(&self) -> Result<(), CallError> {
+    pub(crate) async fn register(&self) -> Result<(), CallError> {
         let name = &self.config.node_name;
         let mut labels = self.config.labels.clone();
         labels.insert("kubernetes.io/hostname".to_owned(), name.clone());
@@ -259,7 +259,7 @@ impl Node {
 
     /// Records an Event for a Pod in the background, unless the Node is offline. A repeat increments the count of the first, at
     /// most once in ten seconds.
-    pub fn event(self: &Arc<Self>, pod: &Arc<Pod>, warning: bool, reason: &str, message: &str) {
+    pub(crate) fn event(self: &Arc<Self>, pod: &Arc<Pod>, warning: bool, reason: &str, message: &str) {
         if !self.is_online() {
             return;
         }
@@ -270,7 +270,7 @@ impl Node {
 
     /// Reads a Secret or ConfigMap for a Pod. Falls back to the last known copy if the API server does not respond, so that an
     /// offline Node can restart its containers.
-    pub async fn referred<K>(&self, namespace: &str, name: &str) -> Result<Option<K>, CallError>
+    pub(crate) async fn referred<K>(&self, namespace: &str, name: &str) -> Result<Option<K>, CallError>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
             + Clone

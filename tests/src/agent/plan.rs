@@ -16,10 +16,10 @@ use super::status::Record;
 use super::volumes::Ready;
 
 /// Why a container cannot be made: Kubernetes' reason for a waiting container, and a message.
-pub type Refusal = (&'static str, String);
+pub(crate) type Refusal = (&'static str, String);
 
 /// What all containers of a Pod share.
-pub struct Sandbox {
+pub(crate) struct Sandbox {
     /// The Pod's folder in the agent's state.
     pub folder: PathBuf,
     /// Handle of its network namespace.
@@ -31,7 +31,7 @@ pub struct Sandbox {
 }
 
 /// Makes a container's plan.
-pub async fn plan(
+pub(crate) async fn plan(
     node: &Node,
     pod: &Pod,
     sandbox: &Sandbox,

@@ -21,7 +21,7 @@ use crate::network::connect_in;
 
 /// Where and as whom a container is probed.
 #[derive(Debug, Clone)]
-pub struct Target {
+pub(crate) struct Target {
     /// The Pod's network namespace.
     pub netns: PathBuf,
     /// The Pod's address.
@@ -36,7 +36,7 @@ pub struct Target {
 
 /// The timing and thresholds of a probe. The API server fills in defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     /// Before the first attempt.
     pub initial_delay: Duration,
     /// Between attempts.
@@ -50,7 +50,7 @@ pub struct Schedule {
 }
 
 /// Reads a probe's timing and thresholds.
-pub fn schedule(probe: &Probe) -> Schedule {
+pub(crate) fn schedule(probe: &Probe) -> Schedule {
     let seconds = |value: Option<i32>, default: i32| {
         Duration::from_secs(u64::from(value.unwrap_or(default).max(0).unsigned_abs()))
     };
@@ -66,7 +66,7 @@ pub fn schedule(probe: &Probe) -> Schedule {
 
 /// Counts consecutive results until a threshold is reached.
 #[derive(Debug)]
-pub struct Counter {
+pub(crate) struct Counter {
     schedule: Schedule,
     last: Option<bool>,
     run: u32,
@@ -74,12 +74,12 @@ pub struct Counter {
 
 impl Counter {
     /// No attempt yet.
-    pub fn new(schedule: Schedule) -> Self {
+    pub(crate) fn new(schedule: Schedule) -> Self {
         Self { schedule, last: None, run: 0 }
     }
 
     /// One more result; the verdict once enough equal ones came in a row.
-    pub fn record(&mut self, success: bool) -> Option<bool> {
+    pub(crate) fn record(&mut self, success: bool) -> Option<bool> {
         self.run = if self.last == Some(success) { self.run.saturating_add(1) } else { 1 };
         self.last = Some(success);
         let needed = if success { self.schedule.successes } else { self.schedule.failures };
@@ -88,7 +88,7 @@ impl Counter {
 }
 
 /// Runs one attempt. The error uses a kubelet's message where one exists.
-pub async fn attempt(probe: &Probe, container: &Container, target: &Target) -> Result<(), String> {
+pub(crate) async fn attempt(probe: &Probe, container: &Container, target: &Target) -> Result<(), String> {
     let timeout = schedule(probe).timeout;
     if let Some(action) = &probe.exec {
         exec(action, target, timeout).await
@@ -102,7 +102,7 @@ pub async fn attempt(probe: &Probe, container: &Container, target: &Target) -> R
 }
 
 /// Runs a command in the container.
-pub async fn exec(action: &ExecAction, target: &Target, timeout: Duration) -> Result<(), String> {
+pub(crate) async fn exec(action: &ExecAction, target: &Target, timeout: Duration) -> Result<(), String> {
     let argv = action.command.clone().unwrap_or_default();
     container::exec(target.pid, &target.identity, &target.env, &argv, timeout).await
 }
@@ -122,7 +122,7 @@ async fn tcp(
 }
 
 /// Requests a page, and accepts the statuses 200 to 399. Like a kubelet, it does not verify certificates.
-pub async fn http(
+pub(crate) async fn http(
     action: &HTTPGetAction,
     container: &Container,
     target: &Target,

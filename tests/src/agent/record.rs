@@ -15,7 +15,7 @@ use super::{ContainerInfo, PodInfo};
 
 /// Which container of a Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Which {
+pub(crate) enum Which {
     /// An init container, by index.
     Init(usize),
     /// A container, by index.
@@ -23,7 +23,7 @@ pub enum Which {
 }
 
 /// One Pod.
-pub struct PodRecord {
+pub(crate) struct PodRecord {
     /// Its UID.
     pub uid: String,
     namespace: String,
@@ -37,7 +37,7 @@ pub struct PodRecord {
 impl PodRecord {
     /// Begins with what the API server knows: a container that ran before (this Node's power was off)
     /// starts again, with the next restart count.
-    pub fn new(pod: &Pod) -> Self {
+    pub(crate) fn new(pod: &Pod) -> Self {
         let spec = pod.spec.as_ref();
         let status = pod.status.as_ref();
         let has_init = spec.is_some_and(|spec| spec.init_containers.iter().flatten().next().is_some());
@@ -81,13 +81,13 @@ impl PodRecord {
     }
 
     /// Changes the state and notifies the task that reports it.
-    pub fn update(&self, change: impl FnOnce(&mut PodState)) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut PodState)) {
         change(&mut self.lock());
         self.changed.notify_one();
     }
 
     /// Changes one container.
-    pub fn container(&self, which: Which, change: impl FnOnce(&mut Record)) {
+    pub(crate) fn container(&self, which: Which, change: impl FnOnce(&mut Record)) {
         self.update(|state| {
             let record = match which {
                 Which::Init(at) => state.init.get_mut(at),
@@ -100,7 +100,7 @@ impl PodRecord {
     }
 
     /// One container's record.
-    pub fn get(&self, which: Which) -> Option<Record> {
+    pub(crate) fn get(&self, which: Which) -> Option<Record> {
         let state = self.lock();
         match which {
             Which::Init(at) => state.init.get(at).cloned(),
@@ -109,12 +109,12 @@ impl PodRecord {
     }
 
     /// The state now.
-    pub fn state(&self) -> PodState {
+    pub(crate) fn state(&self) -> PodState {
         self.lock().clone()
     }
 
     /// Remembers what is not applied; each sentence once.
-    pub fn note(&self, note: &str) {
+    pub(crate) fn note(&self, note: &str) {
         let mut notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner);
         if !notes.iter().any(|known| known == note) {
             tracing::info!(pod = self.name, note, "not applied in this bed");
@@ -123,13 +123,13 @@ impl PodRecord {
     }
 
     /// The main processes that run.
-    pub fn pids(&self) -> Vec<Pid> {
+    pub(crate) fn pids(&self) -> Vec<Pid> {
         let state = self.lock();
         state.init.iter().chain(&state.main).filter_map(|record| record.pid).map(Pid::from_raw).collect()
     }
 
     /// A snapshot for callers of the agent.
-    pub fn info(&self) -> PodInfo {
+    pub(crate) fn info(&self) -> PodInfo {
         let state = self.lock();
         let containers = state
             .init
@@ -153,7 +153,7 @@ impl PodRecord {
     }
 
     /// Where a container's output goes.
-    pub fn log_file(&self, logs: &std::path::Path, record: &Record) -> PathBuf {
+    pub(crate) fn log_file(&self, logs: &std::path::Path, record: &Record) -> PathBuf {
         logs.join(format!("{}_{}_{}.{}.log", self.namespace, self.name, record.name, record.restarts))
     }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// A bind mount into the container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bind {
+pub(crate) struct Bind {
     /// What is mounted, in the test environment.
     pub source: PathBuf,
     /// Where, an absolute path in the container.
@@ -23,7 +23,7 @@ pub struct Bind {
 
 /// Who the program runs as.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// User and group; `None`: the test environment's root.
     pub ids: Option<(i64, i64)>,
     /// Supplementary groups.
@@ -36,7 +36,7 @@ pub struct Identity {
 
 /// The complete description of a container.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// An empty folder of the test environment on which the root is built.
     pub root: PathBuf,
     /// A folder whose content becomes part of `/etc`.
@@ -64,7 +64,7 @@ pub struct Plan {
 const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The shell script.
-pub fn script(plan: &Plan) -> String {
+pub(crate) fn script(plan: &Plan) -> String {
     let mut text = format!(
         "set -eu\n\
          PATH={SEARCH}:$PATH; export PATH\n\
@@ -132,7 +132,7 @@ pub fn script(plan: &Plan) -> String {
 }
 
 /// The command line that runs a program with an environment and an identity. Used for the main process and for exec.
-pub fn command(identity: &Identity, env: &[(String, String)], argv: &[String]) -> Vec<String> {
+pub(crate) fn command(identity: &Identity, env: &[(String, String)], argv: &[String]) -> Vec<String> {
     let mut words = vec!["env".to_owned(), "-i".to_owned()];
     if !env.iter().any(|(name, _)| name == "PATH") {
         words.push(format!("PATH={SEARCH}"));
@@ -172,7 +172,7 @@ fn capability(name: &str) -> String {
 }
 
 /// One word for a POSIX shell.
-pub fn quote(word: &str) -> String {
+pub(crate) fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 

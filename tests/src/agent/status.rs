@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The state of a container.
 #[derive(Debug, Clone, PartialEq)]
-pub enum State {
+pub(crate) enum State {
     /// Not running, but meant to.
     Waiting {
         /// The Kubernetes reason, such as `ContainerCreating` or `CrashLoopBackOff`.
@@ -34,7 +34,7 @@ pub enum State {
 
 /// One container of a Pod, as the agent knows it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Record {
+pub(crate) struct Record {
     /// Its name in the spec.
     pub name: String,
     /// Its image in the spec.
@@ -59,7 +59,7 @@ pub struct Record {
 
 impl Record {
     /// A container that was never started.
-    pub fn new(name: &str, image: &str, reason: &str) -> Self {
+    pub(crate) fn new(name: &str, image: &str, reason: &str) -> Self {
         Self {
             name: name.to_owned(),
             image: image.to_owned(),
@@ -81,7 +81,7 @@ impl Record {
 
 /// A Pod, as the agent knows it.
 #[derive(Debug, Clone, Default)]
-pub struct PodState {
+pub(crate) struct PodState {
     /// When the agent first saw it.
     pub start_time: Option<Timestamp>,
     /// Its address, once it has a network namespace.
@@ -96,7 +96,7 @@ pub struct PodState {
 
 impl PodState {
     /// Ends all restarts. As with a kubelet, a container that waits for one reports its last termination.
-    pub fn finish(&mut self) {
+    pub(crate) fn finish(&mut self) {
         self.finished = true;
         for container in &mut self.main {
             if let (State::Waiting { .. }, Some(end)) = (&container.state, &container.last) {
@@ -107,7 +107,7 @@ impl PodState {
 }
 
 /// The Pod's whole new status.
-pub fn pod_status(pod: &Pod, state: &PodState, host_ip: Ipv4Addr, now: Timestamp) -> PodStatus {
+pub(crate) fn pod_status(pod: &Pod, state: &PodState, host_ip: Ipv4Addr, now: Timestamp) -> PodStatus {
     let now = whole_seconds(now);
     let policy = pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref()).unwrap_or("Always");
     let phase = phase(state, policy);
@@ -160,7 +160,7 @@ pub fn pod_status(pod: &Pod, state: &PodState, host_ip: Ipv4Addr, now: Timestamp
 }
 
 /// Times of the API have no fractions.
-pub fn whole_seconds(time: Timestamp) -> Timestamp {
+pub(crate) fn whole_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 

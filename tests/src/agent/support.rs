@@ -80,7 +80,7 @@ const SECURITY: &[&str] = &[
 
 /// The unsupported features that a Pod requests, as refusals and notes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Validation {
+pub(crate) struct Validation {
     /// The Pod must not start; one sentence each.
     pub refused: Vec<String>,
     /// The Pod starts without this; one sentence each.
@@ -88,7 +88,7 @@ pub struct Validation {
 }
 
 /// Validates a Pod's spec.
-pub fn validate(spec: &PodSpec) -> Validation {
+pub(crate) fn validate(spec: &PodSpec) -> Validation {
     let mut validation = Validation::default();
     let Ok(value) = serde_json::to_value(spec) else {
         validation.refused.push("the spec cannot be read".to_owned());

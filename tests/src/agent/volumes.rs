@@ -21,7 +21,7 @@ use super::node::Node;
 
 /// A volume that could not be set up.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VolumeError {
+pub(crate) struct VolumeError {
     /// The volume's name.
     pub volume: String,
     /// The cause, with a kubelet's message where one exists.
@@ -30,7 +30,7 @@ pub struct VolumeError {
 
 /// A volume that is ready to be mounted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ready {
+pub(crate) struct Ready {
     /// What is mounted, in the test environment.
     pub path: PathBuf,
     /// Kubernetes mounts this kind read-only always.
@@ -44,10 +44,10 @@ type Payload = BTreeMap<String, (Vec<u8>, u32)>;
 
 /// Tokens by volume and path, with their renewal times.
 #[derive(Default)]
-pub struct Tokens(BTreeMap<(String, String), (String, Timestamp)>);
+pub(crate) struct Tokens(BTreeMap<(String, String), (String, Timestamp)>);
 
 /// Sets up every volume, or says which one cannot be.
-pub async fn set_up(
+pub(crate) async fn set_up(
     node: &Node,
     pod: &Pod,
     place: &Place,
@@ -87,7 +87,7 @@ pub async fn set_up(
 
 /// Brings the content of ConfigMaps, Secrets, tokens and the downward API up to date. What cannot be
 /// read now stays as it is, as in a kubelet.
-pub async fn refresh(node: &Node, pod: &Pod, place: &Place, folder: &Path, tokens: &mut Tokens) {
+pub(crate) async fn refresh(node: &Node, pod: &Pod, place: &Place, folder: &Path, tokens: &mut Tokens) {
     for volume in volumes(pod) {
         if volume.host_path.is_some()
             || volume.empty_dir.is_some()
@@ -109,7 +109,7 @@ pub async fn refresh(node: &Node, pod: &Pod, place: &Place, folder: &Path, token
 }
 
 /// Removes the volumes. The contents of HostPaths remain.
-pub fn tear_down(folder: &Path) {
+pub(crate) fn tear_down(folder: &Path) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         // Only emptyDirs with a size limit are mounts. The error for other volumes is ignored.
         let _ = Command::new("umount").arg("--lazy").arg(entry.path()).output();
@@ -134,7 +134,7 @@ fn fs_group(pod: &Pod) -> Option<i64> {
 }
 
 /// Checks a HostPath as a kubelet does, and returns where it is in the test environment.
-pub fn host_path(host_root: &Path, source: &HostPathVolumeSource) -> Result<PathBuf, String> {
+pub(crate) fn host_path(host_root: &Path, source: &HostPathVolumeSource) -> Result<PathBuf, String> {
     let named = &source.path;
     let path = host_root.join(named.trim_start_matches('/'));
     let kind = std::fs::metadata(&path).map(|metadata| metadata.file_type());

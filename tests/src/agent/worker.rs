@@ -31,7 +31,7 @@ const NEVER: Duration = Duration::from_secs(100_000);
 
 /// The desired state of a Pod.
 #[derive(Clone)]
-pub struct Desired {
+pub(crate) struct Desired {
     /// The object as it was seen last.
     pub pod: Arc<Pod>,
     /// Whether the object was deleted.
@@ -42,7 +42,7 @@ pub struct Desired {
 type Stop = watch::Receiver<Option<Instant>>;
 
 /// Runs a Pod until its object is gone and nothing of it is left.
-pub async fn run(node: Arc<Node>, record: Arc<PodRecord>, mut desired: watch::Receiver<Desired>) {
+pub(crate) async fn run(node: Arc<Node>, record: Arc<PodRecord>, mut desired: watch::Receiver<Desired>) {
     let pod = desired.borrow().pod.clone();
     let (stop, stopping) = watch::channel(None::<Instant>);
     let mut publisher = JoinSet::new();

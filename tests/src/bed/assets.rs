@@ -9,13 +9,13 @@ pub const KUBERNETES: &str = "1.37.2";
 /// The default Garage version.
 pub const GARAGE: &str = "2.5.0";
 /// The Prometheus that runs the chart's queries, and whose promtool tests its alerts.
-pub const PROMETHEUS: &str = "3.13.5";
+pub(crate) const PROMETHEUS: &str = "3.13.5";
 /// The cert-manager that `make soak` tests with.
-pub const CERT_MANAGER: &str = "1.21.3";
+pub(crate) const CERT_MANAGER: &str = "1.21.3";
 /// The version of `fluxcd/pkg/ssa` in `tests/flux`.
 const FLUX: &str = "0.78.0";
 /// The mdBook that builds the documentation.
-pub const MDBOOK: &str = "0.5.2";
+pub(crate) const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the operator supports.
 pub const OLDEST_GARAGE: &str = "2.0.0";
 /// The version of the stand-in for [`GARAGE`], which is also a tag of its image.
@@ -43,7 +43,7 @@ pub fn chosen_garage() -> Option<(String, PathBuf)> {
 }
 
 /// The version of the Kubernetes to run: the one that `tests/programs.sh` chose, that of `HOLDFAST_KUBERNETES`, or [`KUBERNETES`].
-pub fn kubernetes() -> String {
+pub(crate) fn kubernetes() -> String {
     let chosen = chosen("kubernetes.version").and_then(|file| std::fs::read_to_string(file).ok());
     let asked = chosen.or_else(|| std::env::var("HOLDFAST_KUBERNETES").ok());
     asked.map_or_else(|| KUBERNETES.to_owned(), |version| version.trim().to_owned())
@@ -92,7 +92,7 @@ pub fn garage(version: &str) -> Result<PathBuf> {
 }
 
 /// [`GARAGE`], optimized as a whole; built by `tests/assets.sh bench`.
-pub fn optimized_garage() -> Result<PathBuf> {
+pub(crate) fn optimized_garage() -> Result<PathBuf> {
     whole(&format!("garage-{GARAGE}-release"), "garage").map_err(|error| match error {
         Error::NoAsset(path) => Error::other(format!(
             "{} is missing: run `tests/assets.sh bench` (once, about 12 minutes)",

@@ -52,7 +52,7 @@ impl Certificates {
     }
 
     /// Makes everything in `folder`; the API server answers under `addresses`.
-    pub fn make(folder: &Path, addresses: &[IpAddr]) -> Result<Self> {
+    pub(crate) fn make(folder: &Path, addresses: &[IpAddr]) -> Result<Self> {
         std::fs::create_dir_all(folder).doing(|| format!("making {}", folder.display()))?;
         let write = |name: &str, text: &str| -> Result<PathBuf> {
             let path = folder.join(name);

@@ -17,7 +17,7 @@ use crate::bed::daemon::Daemon;
 use crate::error::{Doing as _, Error, Result};
 
 /// The API server's port.
-pub const API_PORT: u16 = 6443;
+pub(crate) const API_PORT: u16 = 6443;
 /// The first address of the Service range: what `kubernetes.default.svc` is called. Nothing routes to it;
 /// Pods get the advertised address instead.
 const SERVICE_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1));
@@ -59,7 +59,7 @@ impl ControlPlane {
     ///
     /// `root` is the test environment's folder, `logs` where the logs go, `address` one of the test environment's own on the bridge
     /// that Pods reach, `version` a Kubernetes version whose assets are there.
-    pub async fn start(root: &Path, logs: &Path, address: Ipv4Addr, version: &str) -> Result<Self> {
+    pub(crate) async fn start(root: &Path, logs: &Path, address: Ipv4Addr, version: &str) -> Result<Self> {
         let folder = root.join("control-plane");
         let make = |path: &Path| std::fs::create_dir_all(path).doing(|| format!("making {}", path.display()));
         make(&folder)?;
@@ -146,11 +146,6 @@ impl ControlPlane {
     /// SIGKILL, and waits for the end.
     pub async fn kill(&self, component: Component) -> Result<()> {
         self.daemon(component).lock().await.kill().await
-    }
-
-    /// SIGTERM, and waits for the end.
-    pub async fn terminate(&self, component: Component) -> Result<()> {
-        self.daemon(component).lock().await.terminate().await
     }
 
     /// SIGSTOP: it hangs, its connections stay open.

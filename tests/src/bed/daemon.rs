@@ -67,7 +67,7 @@ impl Daemon {
 
     /// Restarts the process if it exited, as a supervisor would. kube-controller-manager exits if the API server goes down during
     /// its startup.
-    pub fn revive(&mut self) {
+    pub(crate) fn revive(&mut self) {
         if self.wanted && !self.is_running() {
             tracing::info!(name = self.name, "a process of the bed ended by itself; it is started again");
             if let Err(error) = self.start() {

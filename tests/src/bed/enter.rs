@@ -38,7 +38,7 @@ pub fn is_inside() -> bool {
 }
 
 /// The `nsenter` command line that enters the test environment from outside, as the same user.
-pub fn nsenter_command() -> Result<Vec<String>> {
+pub(crate) fn nsenter_command() -> Result<Vec<String>> {
     let outside = std::env::var(OUTSIDE).map_err(|_| Error::other("this program is not inside a bed"))?;
     // That process is in every namespace except the PID namespace, without which `/proc` would be empty.
     let processes = format!("--pid=/proc/{outside}/ns/pid_for_children");

@@ -22,7 +22,8 @@ use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt as _};
 
-pub use controlplane::{Component, ControlPlane};
+pub use controlplane::Component;
+pub(crate) use controlplane::ControlPlane;
 pub use disks::Disks;
 pub use enter::enter;
 
@@ -35,9 +36,9 @@ use crate::site::{self, Member};
 /// The operator's image in the test environment.
 pub const OPERATOR_IMAGE: &str = "garage-holdfast:bed";
 /// Another tag of that image, for an upgrade.
-pub const NEXT_TAG: &str = "next";
+pub(crate) const NEXT_TAG: &str = "next";
 /// The tag of the last release.
-pub const RELEASE_TAG: &str = "released";
+pub(crate) const RELEASE_TAG: &str = "released";
 /// A tag that only the operator's own Nodes have.
 pub const LOCAL_TAG: &str = "local";
 
@@ -88,7 +89,7 @@ impl Bed {
         // The process has one crypto provider, so the error from a second call is harmless.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let network = Network::new(&root.join("net"))?;
-        let address = network.host_ip();
+        let address = crate::network::HOST_IP;
         Self::with(root, root.join("logs"), Arc::new(network), address, options).await
     }
 
@@ -327,7 +328,7 @@ pub(crate) fn logs_below(folder: &Path) -> BTreeMap<String, PathBuf> {
 }
 
 /// The last lines of a file; empty when it cannot be read.
-pub fn tail(file: &Path, lines: usize) -> String {
+pub(crate) fn tail(file: &Path, lines: usize) -> String {
     let text = std::fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let all: Vec<&str> = text.lines().collect();
@@ -365,7 +366,7 @@ fn other_checkout() -> Option<PathBuf> {
 }
 
 /// Copies all logs of a test environment to a folder outside of it.
-pub fn keep_logs(logs: &Path, to: &Path) -> Result<()> {
+pub(crate) fn keep_logs(logs: &Path, to: &Path) -> Result<()> {
     let _ = std::fs::remove_dir_all(to);
     for (name, path) in logs_below(logs) {
         let copy = to.join(name);

@@ -219,7 +219,7 @@ impl Bed {
 }
 
 /// A shell script that runs kubectl (or with `--shell` a shell) against the test environment from outside of it.
-pub fn wrapper(bed: &Bed) -> Result<String> {
+pub(crate) fn wrapper(bed: &Bed) -> Result<String> {
     let nsenter_command = enter::nsenter_command()?.join(" ");
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     // kubectl finds the plugin there, and a shell the test environment's own program.

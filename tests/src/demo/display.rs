@@ -5,7 +5,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Instant;
 
 /// One terminal, or a log.
-pub struct Display {
+pub(crate) struct Display {
     steps: u32,
     step: u32,
     begun: Instant,
@@ -16,7 +16,7 @@ pub struct Display {
 
 impl Display {
     /// A display for a scenario with the given number of steps.
-    pub fn new(steps: u32) -> Self {
+    pub(crate) fn new(steps: u32) -> Self {
         let now = Instant::now();
         Self {
             steps,
@@ -29,7 +29,7 @@ impl Display {
     }
 
     /// Begins the next step.
-    pub fn step(&mut self, what: &str) {
+    pub(crate) fn step(&mut self, what: &str) {
         self.end_progress();
         self.step += 1;
         self.step_begun = Instant::now();
@@ -37,13 +37,13 @@ impl Display {
     }
 
     /// Shows a command as it would be typed.
-    pub fn command(&mut self, line: &str) {
+    pub(crate) fn command(&mut self, line: &str) {
         self.end_progress();
         println!("  $ {}", self.bold(line));
     }
 
     /// Shows text, indented.
-    pub fn text(&mut self, text: &str) {
+    pub(crate) fn text(&mut self, text: &str) {
         self.end_progress();
         for line in text.trim_end().lines() {
             println!("    {line}");
@@ -51,7 +51,7 @@ impl Display {
     }
 
     /// Shows progress. A terminal rewrites the line, and a log gets only the changes.
-    pub fn progress(&mut self, line: &str) {
+    pub(crate) fn progress(&mut self, line: &str) {
         if line == self.progress {
             return;
         }
@@ -68,13 +68,13 @@ impl Display {
     }
 
     /// Reports that the step is complete.
-    pub fn done(&mut self, result: &str) {
+    pub(crate) fn done(&mut self, result: &str) {
         self.end_progress();
         println!("    {} {result} ({:.1} s)", self.green("✔"), self.step_begun.elapsed().as_secs_f32());
     }
 
     /// Reports the end of the scenario.
-    pub fn end(&mut self, result: &str) {
+    pub(crate) fn end(&mut self, result: &str) {
         self.end_progress();
         println!("\n{} ({:.0} s in all)", self.bold(result), self.begun.elapsed().as_secs_f32());
     }

@@ -15,7 +15,7 @@ use crate::site::{Member, Site};
 const NODE: &str = "kn-3";
 
 /// Manifests whose requests would be unsafe, stale or nonsense, as a GitOps tool applies them: all refused.
-pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> {
+pub(crate) async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> {
     show.step("Apply three invalid requests, which admission refuses");
     let nobody = "ff".repeat(32);
     for (annotation, value) in [
@@ -42,7 +42,7 @@ pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> 
 }
 
 /// Gives a machine new disks, and moves its member onto them under load.
-pub async fn replace_disk(
+pub(crate) async fn replace_disk(
     bed: &Bed,
     site: &Site,
     show: &mut Display,
@@ -81,7 +81,7 @@ pub async fn replace_disk(
 }
 
 /// Every object, read back whole.
-pub async fn read_back(show: &mut Display, load: &Load) -> Result<()> {
+pub(crate) async fn read_back(show: &mut Display, load: &Load) -> Result<()> {
     show.step("Read every object back");
     let begun = Instant::now();
     let objects = load.verify().await?;

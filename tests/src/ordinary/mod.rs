@@ -22,7 +22,7 @@ use tokio::sync::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use actions::Topic;
-pub use invariants::{Fault, Invariant};
+pub use invariants::Fault;
 pub use plan::Plan;
 use world::{Lane, World};
 

@@ -45,7 +45,7 @@ async fn add_entry(world: &Shared, entry: &str) -> Result {
     world.admin_post("CreateAdminToken", token).await.map(drop)
 }
 
-pub async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_of_another_cluster_is_neither_adopted_nor_deleted(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("twins").await?;
     let key = |name: &str, cluster: &str, spec: Value| {
@@ -146,7 +146,7 @@ async fn a_record_deletes_a_shared_key_only_after_a_confirmation(world: &Shared,
     world.key_deleted(id).await
 }
 
-pub async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("earlier").await?;
     let mut expected = Vec::new();
@@ -192,7 +192,9 @@ pub async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: Arc<Bed>
     Ok(())
 }
 
-pub async fn a_new_namespace_inherits_nothing_from_an_earlier_one_of_its_name(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_new_namespace_inherits_nothing_from_an_earlier_one_of_its_name(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("team").await?;
     let retained =

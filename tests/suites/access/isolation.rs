@@ -21,7 +21,7 @@ async fn objects(world: &Shared) -> Result<String> {
     Ok(world.bed.kubectl(&["get", "gb,gk", "-A", "-o", "json"]).await?)
 }
 
-pub async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult {
     const PASSWORD: &str = "the-password-of-the-database";
     let world = Shared::beside_others(bed).await?;
     let (admin, (id, key)) = (world.site.secret(), credentials("swapped"));
@@ -70,7 +70,7 @@ pub async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult 
         .map(drop)
 }
 
-pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working(
+pub(crate) async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working(
     bed: Arc<Bed>,
 ) -> TestResult {
     const TOKEN: &str = "a-token-that-became-an-id";
@@ -153,7 +153,7 @@ pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_workin
     Ok(())
 }
 
-pub async fn a_label_does_not_defeat_the_withdrawal_of_a_grant(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_label_does_not_defeat_the_withdrawal_of_a_grant(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("visitor").await?;
     let entry = json!({"bucketPermissions": [{"bucketRef": {"name": "exhibit", "namespace": "objects"}, "read": true, "write": true}]});
@@ -172,7 +172,7 @@ pub async fn a_label_does_not_defeat_the_withdrawal_of_a_grant(bed: Arc<Bed>) ->
     world.key_deleted(&id).await
 }
 
-pub async fn nothing_in_the_losing_namespace_prevents_a_revocation(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn nothing_in_the_losing_namespace_prevents_a_revocation(bed: Arc<Bed>) -> TestResult {
     const NAMES: [&str; 5] = ["labelled", "abandoned", "retained", "everywhere", "own"];
     let world = Shared::beside_others(bed).await?;
     world.tenant("guest").await?;
@@ -228,7 +228,9 @@ pub async fn nothing_in_the_losing_namespace_prevents_a_revocation(bed: Arc<Bed>
     world.event("abandoned", "Revoked").await.map(drop)
 }
 
-pub async fn an_import_does_not_revive_a_key_with_access_to_other_buckets(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_import_does_not_revive_a_key_with_access_to_other_buckets(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("borrower").await?;
     world.settle(&[object(BUCKET, "lent-out", json!({}))]).await?;

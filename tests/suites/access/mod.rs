@@ -47,7 +47,7 @@ use rotation::{
     a_changed_import_is_reported_and_rotated_on_request, a_key_is_rotated_without_a_failed_request,
 };
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     let tests = vec![
         test!(Ci, a_key_is_renamed_without_a_failed_request),
         test!(Ci, a_bucket_is_renamed_without_a_failed_request),

@@ -15,7 +15,7 @@ use super::tenant::{
 };
 use crate::buckets::support::{BUCKET, KEY, eventually, object, text, writer_of};
 
-pub async fn a_bucket_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bucket_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("album").await?;
     let mut bucket = object(BUCKET, "album/photos", json!({"quotas": {"maxObjects": 100_000}}));
@@ -50,7 +50,7 @@ pub async fn a_bucket_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> Test
     Ok(())
 }
 
-pub async fn a_key_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("studio").await?;
     // The bucket gives the derived key its access, so its entry is renamed too.
@@ -103,7 +103,7 @@ pub async fn a_key_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> TestRes
     world.key_deleted(&before["access-key-id"]).await
 }
 
-pub async fn a_mistyped_or_reverted_rename_destroys_no_key(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_mistyped_or_reverted_rename_destroys_no_key(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("tired").await?;
     let key = |name: &str, previous: Option<&str>| {
@@ -131,7 +131,9 @@ pub async fn a_mistyped_or_reverted_rename_destroys_no_key(bed: Arc<Bed>) -> Tes
     application.finish().await.map(drop)
 }
 
-pub async fn a_key_that_is_renamed_while_the_operator_is_down_is_not_destroyed(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_that_is_renamed_while_the_operator_is_down_is_not_destroyed(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::exclusive(bed.clone()).await?;
     world.settle(&[object(BUCKET, "outage", json!({})), object(KEY, "outage", writer_of("outage"))]).await?;
     let store = world.client_of("outage", "outage").await?;
@@ -165,7 +167,7 @@ fn consent(from: &str, to: &str) -> serde_json::Value {
     grant(&format!("{from}/move"), to, objects)
 }
 
-pub async fn a_bucket_and_its_key_move_to_another_namespace_without_a_failed_request(
+pub(crate) async fn a_bucket_and_its_key_move_to_another_namespace_without_a_failed_request(
     bed: Arc<Bed>,
 ) -> TestResult {
     let world = Shared::beside_others(bed).await?;
@@ -215,7 +217,7 @@ pub async fn a_bucket_and_its_key_move_to_another_namespace_without_a_failed_req
     Ok(())
 }
 
-pub async fn without_consent_nothing_moves_and_nothing_is_destroyed(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn without_consent_nothing_moves_and_nothing_is_destroyed(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     for namespace in ["mine", "theirs"] {
         world.tenant(namespace).await?;
@@ -271,7 +273,9 @@ pub async fn without_consent_nothing_moves_and_nothing_is_destroyed(bed: Arc<Bed
     world.key_deleted(&credentials("ink").0).await
 }
 
-pub async fn a_retained_bucket_and_key_are_taken_up_again_by_their_namespace(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_retained_bucket_and_key_are_taken_up_again_by_their_namespace(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     for namespace in ["shop", "rival"] {
         world.tenant(namespace).await?;
@@ -305,7 +309,7 @@ pub async fn a_retained_bucket_and_key_are_taken_up_again_by_their_namespace(bed
     application.finish().await.map(drop)
 }
 
-pub async fn a_bucket_with_only_an_unfinished_upload_is_not_deleted(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bucket_with_only_an_unfinished_upload_is_not_deleted(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world
         .settle(&[

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::tenant::{Shared, accepted, credentials, importing, login, refused, with};
 use crate::buckets::support::{BUCKET, KEY, object, text, writer_of};
 
-pub async fn an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("leak").await?;
     let key = |more: Value| object(KEY, "leak/app", with(writer_of("papers"), &more));
@@ -37,7 +39,7 @@ pub async fn an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works(b
     refused(&leaked).await
 }
 
-pub async fn a_secret_stays_until_its_replacement_is_valid(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_secret_stays_until_its_replacement_is_valid(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("typed").await?;
     let key = |template: Value| object(KEY, "typed/app", json!({"secretTemplate": template}));
@@ -55,7 +57,7 @@ pub async fn a_secret_stays_until_its_replacement_is_valid(bed: Arc<Bed>) -> Tes
     Ok(())
 }
 
-pub async fn the_copy_of_imported_credentials_stays_until_garage_accepts_the_next(
+pub(crate) async fn the_copy_of_imported_credentials_stays_until_garage_accepts_the_next(
     bed: Arc<Bed>,
 ) -> TestResult {
     let world = Shared::beside_others(bed).await?;
@@ -76,7 +78,9 @@ pub async fn the_copy_of_imported_credentials_stays_until_garage_accepts_the_nex
     Ok(())
 }
 
-pub async fn a_request_without_an_effect_is_reported_at_once_and_in_the_status(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_request_without_an_effect_is_reported_at_once_and_in_the_status(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("idle").await?;
     let mut bucket = object(BUCKET, "idle/pages", json!({"website": {"errorDocument": "404.html"}}));

@@ -25,7 +25,9 @@ fn inject(proxies: &[AdminProxy], call: &str, fault: &Fault) {
     }
 }
 
-pub async fn deleting_the_namespace_of_a_cluster_changes_nothing_in_garage(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn deleting_the_namespace_of_a_cluster_changes_nothing_in_garage(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("edge").await?;
     let entry = |key: &str| json!({"name": "nas-admin", "key": key});
@@ -125,7 +127,7 @@ async fn calls(world: &Shared, proxies: &[AdminProxy], round: u32) -> Result<BTr
     Ok(counts)
 }
 
-pub async fn a_bucket_and_its_key_take_six_calls(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bucket_and_its_key_take_six_calls(bed: Arc<Bed>) -> TestResult {
     let world = Shared::exclusive(bed).await?;
     let proxies = world.proxies()?;
     let mut counts = calls(&world, &proxies, 1).await?;
@@ -142,7 +144,7 @@ pub async fn a_bucket_and_its_key_take_six_calls(bed: Arc<Bed>) -> TestResult {
     world.settle(&[object(KEY, "unlisted", json!({"clusterRef": {"name": "scoped"}}))]).await
 }
 
-pub async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc<Bed>) -> TestResult {
     const PINNED: usize = 20;
     let world = Shared::exclusive(bed.clone()).await?;
     // The label spares Garage.
@@ -175,7 +177,9 @@ pub async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc
     Ok(())
 }
 
-pub async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = Shared::exclusive(bed).await?;
     world.settle(&[object(BUCKET, "slow", json!({})), object(KEY, "slow", writer_of("slow"))]).await?;
     let (store, key) = (world.client_of("slow", "slow").await?, world.get(KEY, "slow").await?);
@@ -190,7 +194,7 @@ pub async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted(bed
     world.key_deleted(text(&key, "accessKeyId")).await
 }
 
-pub async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult {
     const QUEUED: usize = 40;
     let world = Shared::exclusive(bed).await?;
     world.tenant("hurry").await?;
@@ -231,7 +235,7 @@ pub async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult
     world.ready(BUCKET, &last).await.map(drop)
 }
 
-pub async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Bed>) -> TestResult {
     let world = Shared::exclusive(bed).await?;
     let used = holdfast_crds::names::parse_rpc_secret(&world.data("site-a-rpc-secret").await?["rpc-secret"])
         .unwrap();
@@ -254,7 +258,7 @@ pub async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Be
     Ok(())
 }
 
-pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Arc<Bed>) -> TestResult {
     let world = Shared::exclusive(bed.clone()).await?;
     let by_alias = |write: bool| {
         object(

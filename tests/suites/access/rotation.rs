@@ -22,7 +22,7 @@ async fn reloaded(world: &Shared, secret: &str, bucket: &str, old: &str) -> Resu
     .await
 }
 
-pub async fn a_key_is_rotated_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_is_rotated_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("mail").await?;
     // The application needs the entries of both objects, and a local alias.
@@ -80,7 +80,7 @@ pub async fn a_key_is_rotated_without_a_failed_request(bed: Arc<Bed>) -> TestRes
     second.finish().await.map(drop)
 }
 
-pub async fn a_changed_import_is_reported_and_rotated_on_request(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_changed_import_is_reported_and_rotated_on_request(bed: Arc<Bed>) -> TestResult {
     let world = Shared::beside_others(bed).await?;
     world.tenant("vault").await?;
     let key = |rotation| {

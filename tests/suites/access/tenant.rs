@@ -23,7 +23,7 @@ static USE: RwLock<()> = RwLock::const_new(());
 static UP: OnceCell<()> = OnceCell::const_new();
 
 /// The site, for the time of one test.
-pub struct Shared {
+pub(crate) struct Shared {
     world: World,
     _use: Box<dyn Any + Send + Sync>,
 }
@@ -38,7 +38,7 @@ impl Deref for Shared {
 
 /// The steps of a change in Git.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     /// As Flux does it.
     ApplyFirst,
     /// As Argo CD does it.
@@ -46,11 +46,11 @@ pub enum Order {
 }
 
 impl Shared {
-    pub async fn beside_others(bed: Arc<Bed>) -> Result<Self> {
+    pub(crate) async fn beside_others(bed: Arc<Bed>) -> Result<Self> {
         Self::new(bed, Box::new(USE.read().await)).await
     }
 
-    pub async fn exclusive(bed: Arc<Bed>) -> Result<Self> {
+    pub(crate) async fn exclusive(bed: Arc<Bed>) -> Result<Self> {
         Self::new(bed, Box::new(USE.write().await)).await
     }
 
@@ -65,13 +65,13 @@ impl Shared {
     }
 
     /// Creates a namespace that may use the site, by a grant of the same name.
-    pub async fn tenant(&self, name: &str) -> Result {
+    pub(crate) async fn tenant(&self, name: &str) -> Result {
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         self.create(&[namespace, grant(name, name, json!([{"kind": "GarageCluster"}]))]).await
     }
 
     /// Applies objects one after the other, without the time that starting kubectl takes.
-    pub async fn create(&self, objects: &[Value]) -> Result {
+    pub(crate) async fn create(&self, objects: &[Value]) -> Result {
         for object in objects {
             let (kind, metadata) = (object["kind"].as_str().unwrap(), &object["metadata"]);
             if !kind.starts_with("Garage") {
@@ -93,7 +93,7 @@ impl Shared {
     }
 
     /// Creates objects and waits until the buckets and keys among them are ready.
-    pub async fn settle(&self, objects: &[Value]) -> Result {
+    pub(crate) async fn settle(&self, objects: &[Value]) -> Result {
         self.create(objects).await?;
         self.all_ready(objects).await
     }
@@ -106,7 +106,7 @@ impl Shared {
     }
 
     /// Applies `new` and deletes `old`, and waits until both have taken effect.
-    pub async fn commit(&self, order: Order, old: &[&Value], new: &[Value]) -> Result {
+    pub(crate) async fn commit(&self, order: Order, old: &[&Value], new: &[Value]) -> Result {
         let kind = |object: &Value| object["kind"].as_str().unwrap().to_owned();
         if order == Order::ApplyFirst {
             self.create(new).await?;
@@ -132,26 +132,26 @@ impl Shared {
     }
 
     /// A client of all members with these credentials.
-    pub fn client(&self, bucket: &str, id: &str, secret: &str) -> Store {
+    pub(crate) fn client(&self, bucket: &str, id: &str, secret: &str) -> Store {
         let store = Store::with_key(bucket, id, secret, self.members[0].s3());
         store.use_members(&self.members);
         store
     }
 
-    pub async fn client_of(&self, secret: &str, bucket: &str) -> Result<Store> {
+    pub(crate) async fn client_of(&self, secret: &str, bucket: &str) -> Result<Store> {
         let data = eventually("the Secret", || self.data(secret)).await?;
         Ok(self.client(bucket, &data["access-key-id"], &data["secret-access-key"]))
     }
 
     /// Starts an application with the credentials that a Secret has now.
-    pub async fn application(&self, secret: &str, bucket: &str) -> Result<Application> {
+    pub(crate) async fn application(&self, secret: &str, bucket: &str) -> Result<Application> {
         let store = self.client_of(secret, bucket).await?;
         accepted(&store).await?;
         Ok(Application::start(store))
     }
 
     /// The generated Secret of a key must come to be controlled by it.
-    pub async fn owns_secret(&self, key: &str, secret: &str) -> Result {
+    pub(crate) async fn owns_secret(&self, key: &str, secret: &str) -> Result {
         let uid = self.get(KEY, key).await?["metadata"]["uid"].clone();
         eventually("the owner of the Secret", || async {
             let owners = json!(self.secret(secret).await?.metadata.owner_references);
@@ -161,11 +161,11 @@ impl Shared {
     }
 
     /// Whether Garage has a key.
-    pub async fn has_key(&self, id: &str) -> Result<bool> {
+    pub(crate) async fn has_key(&self, id: &str) -> Result<bool> {
         Ok(self.admin_get("ListKeys").await?.as_array().unwrap().iter().any(|key| key["id"] == id))
     }
 
-    pub async fn key_deleted(&self, id: &str) -> Result {
+    pub(crate) async fn key_deleted(&self, id: &str) -> Result {
         eventually("the deletion of a key", || async {
             if self.has_key(id).await? { Err("it exists".into()) } else { Ok(()) }
         })
@@ -174,7 +174,7 @@ impl Shared {
 }
 
 /// Waits until every member accepts a write.
-pub async fn accepted(store: &Store) -> Result {
+pub(crate) async fn accepted(store: &Store) -> Result {
     eventually("access", || async {
         for _ in store.endpoints() {
             store.put("probe", "x".into()).await?;
@@ -185,7 +185,7 @@ pub async fn accepted(store: &Store) -> Result {
 }
 
 /// Waits until every member refuses a read.
-pub async fn refused(store: &Store) -> Result {
+pub(crate) async fn refused(store: &Store) -> Result {
     eventually("a refusal", || async {
         for endpoint in store.endpoints() {
             match store.get_at(endpoint, "probe").await {
@@ -199,7 +199,7 @@ pub async fn refused(store: &Store) -> Result {
 }
 
 /// A client that writes and reads all the time. Several can share a bucket.
-pub struct Application {
+pub(crate) struct Application {
     store: Arc<Store>,
     /// How many more objects it writes.
     left: Arc<AtomicU64>,
@@ -207,7 +207,7 @@ pub struct Application {
 }
 
 impl Application {
-    pub fn start(store: Store) -> Self {
+    pub(crate) fn start(store: Store) -> Self {
         static STARTED: AtomicU64 = AtomicU64::new(0);
         let (store, left) = (Arc::new(store), Arc::new(AtomicU64::new(u64::MAX)));
         let (client, more, own) = (store.clone(), left.clone(), STARTED.fetch_add(1, Ordering::Relaxed));
@@ -226,7 +226,7 @@ impl Application {
     }
 
     /// Stops it after a write through each member. No request may have failed, and the bucket must still have every object.
-    pub async fn finish(self) -> Result<Arc<Store>> {
+    pub(crate) async fn finish(self) -> Result<Arc<Store>> {
         self.left.store(3, Ordering::Relaxed);
         for key in self.task.await?? {
             assert_eq!(self.store.get(&key).await?, content(&key, SIZE), "{key}");
@@ -235,7 +235,7 @@ impl Application {
     }
 }
 
-pub fn name(object: &Value) -> String {
+pub(crate) fn name(object: &Value) -> String {
     format!(
         "{}/{}",
         object["metadata"]["namespace"].as_str().unwrap(),
@@ -244,13 +244,13 @@ pub fn name(object: &Value) -> String {
 }
 
 /// A grant for the buckets and keys of a namespace.
-pub fn grant(name: &str, from: &str, to: Value) -> Value {
+pub(crate) fn grant(name: &str, from: &str, to: Value) -> Value {
     let mut spec = json!({"from": [{"kind": "GarageKey", "namespace": from}, {"kind": "GarageBucket", "namespace": from}]});
     spec["to"] = to;
     object(GRANT, name, spec)
 }
 
-pub fn handle(name: &str, connect_to: Value) -> Value {
+pub(crate) fn handle(name: &str, connect_to: Value) -> Value {
     let mut handle = object(CLUSTER, name, json!({}));
     (handle["apiVersion"], handle["spec"]) = (json!("garage.rajsingh.info/v1beta2"), json!({}));
     handle["spec"]["connectTo"] = connect_to;
@@ -258,28 +258,28 @@ pub fn handle(name: &str, connect_to: Value) -> Value {
 }
 
 /// `spec` with further fields.
-pub fn with(mut spec: Value, more: &Value) -> Value {
+pub(crate) fn with(mut spec: Value, more: &Value) -> Value {
     json_patch::merge(&mut spec, more);
     spec
 }
 
 /// Credentials that every supported Garage accepts.
-pub fn credentials(seed: &str) -> (String, String) {
+pub(crate) fn credentials(seed: &str) -> (String, String) {
     let secret = holdfast_crds::names::sha256_hex(seed.as_bytes());
     (format!("GK{}", &holdfast_crds::names::sha256_hex(secret.as_bytes())[..24]), secret)
 }
 
-pub fn secret(name: &str, data: Value) -> Value {
+pub(crate) fn secret(name: &str, data: Value) -> Value {
     let (namespace, name) = name.split_once('/').unwrap();
     holdfast_tests::site::secret(namespace, name, data)
 }
 
 /// A Secret with the credentials of `seed`.
-pub fn login(name: &str, seed: &str) -> Value {
+pub(crate) fn login(name: &str, seed: &str) -> Value {
     let (id, key) = credentials(seed);
     secret(name, json!({"access-key-id": id, "secret-access-key": key}))
 }
 
-pub fn importing(source: &str) -> Value {
+pub(crate) fn importing(source: &str) -> Value {
     json!({"importKey": {"secretRef": {"name": source}}})
 }

@@ -17,7 +17,7 @@ use kube::Client;
 use super::support::{self, Place};
 use super::verdict::verdict;
 
-pub async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed>) -> TestResult {
     for node in ["infra-1", "infra-2"] {
         bed.add_node(node, &[("bed/role", "infra")]).await?;
     }
@@ -39,7 +39,7 @@ pub async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed
     Ok(())
 }
 
-pub async fn every_case_gets_its_verdict_from_the_real_api_server(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn every_case_gets_its_verdict_from_the_real_api_server(bed: Arc<Bed>) -> TestResult {
     let cases: Vec<Case> = load()?.into_iter().filter(|case| !case.is_offline_only()).collect();
     assert!(cases.len() >= 60, "{} cases", cases.len());
     // An object that cannot be converted prevents the API server from listing the other version, and requests wait while it
@@ -202,7 +202,7 @@ impl Coverage {
     }
 }
 
-pub async fn the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone(
+pub(crate) async fn the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone(
     bed: Arc<Bed>,
 ) -> TestResult {
     let conversion = ["get", Place::Crd.kind(), Place::Crd.name(), "-o", "jsonpath={.spec.conversion}"];

@@ -31,7 +31,7 @@ const CA_SECRET: &str = "garage-holdfast-ca";
 /// The shortest lifetime that the operator accepts. A leaf is renewed when 20 s are left.
 const LEAF_SECONDS: &str = "60";
 
-pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResult {
     allow_leader_election(&bed).await?;
     let begun = Instant::now();
     loop {
@@ -59,7 +59,7 @@ pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResu
     Ok(())
 }
 
-pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) -> TestResult {
     allow_leader_election(&bed).await?;
     let right = bundle(&bed, Place::Crd).await?;
     assert_eq!(bundle(&bed, Place::Configuration).await?, right);
@@ -92,7 +92,7 @@ pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) 
     Ok(())
 }
 
-pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
     allow_leader_election(&bed).await?;
     let load = Load::start(&bed).await?;
     // A rolling update, to leaves that live for a minute.
@@ -139,7 +139,7 @@ pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Be
     Ok(())
 }
 
-pub async fn a_killed_replica_is_replaced_and_no_certificate_is_refused(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_killed_replica_is_replaced_and_no_certificate_is_refused(bed: Arc<Bed>) -> TestResult {
     let load = Load::start(&bed).await?;
     load.until_requests(20).await;
     let victim = bed.replicas().await?.into_iter().next().unwrap();

@@ -58,7 +58,7 @@ fn written(object: &Value) -> Value {
     object
 }
 
-pub async fn a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost(
+pub(crate) async fn a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
     bed.kubectl(&["create", "namespace", "edited"]).await?;
@@ -110,7 +110,7 @@ pub async fn a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothi
 
 /// The API server takes away what the manager applied in v1beta1 and has the rest converted (kubernetes issue 117356): with
 /// labels an object without metadata and spec, without them one that has the carriers and no spec.
-pub async fn a_manifest_moves_to_v1beta2_by_server_side_apply(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_manifest_moves_to_v1beta2_by_server_side_apply(bed: Arc<Bed>) -> TestResult {
     bed.kubectl(&["create", "namespace", "moved"]).await?;
     let apply = async |name: &str, version: &str, labelled: bool, spec: &Value| {
         let mut object = json!({
@@ -195,7 +195,9 @@ async fn make_many(bed: &Bed) -> Result<()> {
         .await
 }
 
-pub async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(
+    bed: Arc<Bed>,
+) -> TestResult {
     bed.kubectl(&["create", "namespace", "many"]).await?;
     // Earlier cases left objects that cannot be converted to v1beta1. The API server reads every object of the kind before it
     // serves the first list of a version.
@@ -254,7 +256,7 @@ async fn convert(
     Ok(values?)
 }
 
-pub async fn a_terminating_object_keeps_its_finalizers_in_both_versions(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_terminating_object_keeps_its_finalizers_in_both_versions(bed: Arc<Bed>) -> TestResult {
     bed.kubectl(&["create", "namespace", "leaving"]).await?;
     let mut object = rich("site-a");
     object["metadata"]["finalizers"] = json!(["example.com/a", "example.com/b"]);
@@ -279,7 +281,7 @@ pub async fn a_terminating_object_keeps_its_finalizers_in_both_versions(bed: Arc
     Ok(())
 }
 
-pub async fn an_unknown_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_unknown_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>) -> TestResult {
     let client = webhook_client(&bed).await?;
     let replicas = replicas(&bed).await?;
     assert_eq!(replicas.len(), 2, "{replicas:?}");
@@ -311,7 +313,7 @@ pub async fn an_unknown_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>
 }
 
 /// It needs no leader, no cache and no API server (kubernetes issues 110720 and 118357: else nothing can be deleted).
-pub async fn conversion_answers_while_the_api_server_is_down(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn conversion_answers_while_the_api_server_is_down(bed: Arc<Bed>) -> TestResult {
     let (client, replicas) = (webhook_client(&bed).await?, replicas(&bed).await?);
     assert_eq!(replicas.len(), 2, "{replicas:?}");
     let review = json!({

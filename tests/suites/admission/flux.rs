@@ -15,7 +15,7 @@ const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 const APPLY: [&str; 6] =
     ["apply", "--server-side", "--force-conflicts", "--field-manager=kustomize-controller", "-f", "-"];
 
-pub async fn a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it(bed: Arc<Bed>) -> TestResult {
     let mut case = load()?.into_iter().find(|case| case.name == "v1-hold-well-formed").unwrap();
     "from-git".clone_into(&mut case.name);
     prepare(&bed.client, &case).await?;

@@ -23,7 +23,7 @@ fn grant(scope: &str) -> Value {
     })
 }
 
-pub async fn lint_predicts_what_a_grant_allows(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn lint_predicts_what_a_grant_allows(bed: Arc<Bed>) -> TestResult {
     let key = json!({
         "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageKey",
         "metadata": {"name": "backup", "namespace": "readers"},

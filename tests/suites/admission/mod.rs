@@ -34,7 +34,7 @@ use holdfast_tests::{admission_cases, bed, test};
 use nulls::lint_names_exactly_the_nulls_that_a_server_side_apply_refuses;
 use unserved::an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

@@ -50,7 +50,9 @@ fn examples(place: &str, schema: &Value) -> BTreeMap<String, Vec<Value>> {
     all
 }
 
-pub async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuses(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuses(
+    bed: Arc<Bed>,
+) -> TestResult {
     let (mut refused, mut accepted) = (0, 0);
     for crd in [crd::garage_cluster(None)?, crd::garage_node()?] {
         let names = &crd.spec.names;

@@ -16,17 +16,17 @@ use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
 /// Name of the chart's ValidatingWebhookConfiguration.
-pub const CONFIGURATION: &str = "garage-holdfast-garage-holdfast";
+pub(crate) const CONFIGURATION: &str = "garage-holdfast-garage-holdfast";
 /// Name of the CRD with a conversion stanza.
-pub const CRD: &str = "garageclusters.garage.rajsingh.info";
+pub(crate) const CRD: &str = "garageclusters.garage.rajsingh.info";
 /// The name by which the API server calls the webhooks.
-pub const SERVICE: &str = "garage-holdfast.garage-holdfast.svc";
+pub(crate) const SERVICE: &str = "garage-holdfast.garage-holdfast.svc";
 
 /// A Lease holder that does not exist.
 const NOBODY: &str = "nobody-of-the-admission-suite";
 
 /// Makes a Lease that nobody will renew and no replica takes over: the webhooks must do without a leader.
-pub async fn block_leader_election(bed: &Bed) -> Result<()> {
+pub(crate) async fn block_leader_election(bed: &Bed) -> Result<()> {
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": {"name": NAMESPACE, "namespace": NAMESPACE},
@@ -38,7 +38,7 @@ pub async fn block_leader_election(bed: &Bed) -> Result<()> {
 }
 
 /// Lets the replicas elect one of them; returns when it leads. Does nothing when one leads already.
-pub async fn allow_leader_election(bed: &Bed) -> Result<()> {
+pub(crate) async fn allow_leader_election(bed: &Bed) -> Result<()> {
     let of_nobody = || async {
         let holder = ["-n", NAMESPACE, "get", "lease", NAMESPACE, "-o", "jsonpath={.spec.holderIdentity}"];
         Ok::<_, Error>(bed.kubectl(&holder).await? == NOBODY)
@@ -62,7 +62,7 @@ pub async fn allow_leader_election(bed: &Bed) -> Result<()> {
 }
 
 /// The webhook port of each ready replica, by Pod.
-pub async fn replicas(bed: &Bed) -> Result<Vec<(String, SocketAddr)>> {
+pub(crate) async fn replicas(bed: &Bed) -> Result<Vec<(String, SocketAddr)>> {
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), NAMESPACE);
     let ours = ListParams::default().labels("app.kubernetes.io/name=garage-holdfast");
     let pods = pods.list(&ours).await.map_err(|e| Error::other(format!("listing the replicas: {e}")))?;
@@ -82,7 +82,7 @@ pub async fn replicas(bed: &Bed) -> Result<Vec<(String, SocketAddr)>> {
 }
 
 /// The bundle of one of the two places, as PEM.
-pub async fn bundle(bed: &Bed, place: Place) -> Result<Vec<u8>> {
+pub(crate) async fn bundle(bed: &Bed, place: Place) -> Result<Vec<u8>> {
     let path = match place {
         Place::Configuration => "jsonpath={.webhooks[0].clientConfig.caBundle}",
         Place::Crd => "jsonpath={.spec.conversion.webhook.clientConfig.caBundle}",
@@ -95,7 +95,7 @@ pub async fn bundle(bed: &Bed, place: Place) -> Result<Vec<u8>> {
 
 /// The location of a CA bundle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub(crate) enum Place {
     /// The ValidatingWebhookConfiguration.
     Configuration,
     /// The conversion stanza of the CRD.
@@ -104,7 +104,7 @@ pub enum Place {
 
 impl Place {
     /// Its kind, as kubectl takes it.
-    pub const fn kind(self) -> &'static str {
+    pub(crate) const fn kind(self) -> &'static str {
         match self {
             Self::Configuration => "validatingwebhookconfiguration",
             Self::Crd => "crd",
@@ -112,7 +112,7 @@ impl Place {
     }
 
     /// Its name.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Configuration => CONFIGURATION,
             Self::Crd => CRD,
@@ -121,13 +121,13 @@ impl Place {
 }
 
 /// A client that trusts what the API server trusts now.
-pub async fn webhook_client(bed: &Bed) -> Result<WebhookClient> {
+pub(crate) async fn webhook_client(bed: &Bed) -> Result<WebhookClient> {
     let bundle = bundle(bed, Place::Configuration).await?;
     WebhookClient::new(&bundle, SERVICE).map_err(|e| Error::other(e.to_string()))
 }
 
 /// Does something while no admission webhook is configured, and puts the configuration back as it was.
-pub async fn without_admission<T>(bed: &Bed, work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(crate) async fn without_admission<T>(bed: &Bed, work: impl Future<Output = Result<T>>) -> Result<T> {
     let saved = bed.kubectl(&["get", Place::Configuration.kind(), CONFIGURATION, "-o", "json"]).await?;
     let mut saved: Value = serde_json::from_str(&saved).map_err(|e| Error::other(e.to_string()))?;
     for field in ["resourceVersion", "uid", "creationTimestamp", "managedFields", "generation"] {
@@ -145,7 +145,7 @@ pub async fn without_admission<T>(bed: &Bed, work: impl Future<Output = Result<T
 }
 
 /// A GarageCluster with a hold, for a dry run: V1 refuses a malformed one.
-pub fn probe(namespace: &str, hold: &str) -> Value {
+pub(crate) fn probe(namespace: &str, hold: &str) -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
         "metadata": {
@@ -170,7 +170,7 @@ async fn until_answer(bed: &Bed, object: &Value, wanted: impl Fn(&Result<String>
 }
 
 /// A request to the API server, answered with JSON; an error has the API server's own message.
-pub async fn request(
+pub(crate) async fn request(
     client: &kube::Client,
     method: Method,
     path: &str,
@@ -197,16 +197,16 @@ pub async fn request(
 }
 
 /// Path of the GarageClusters of a namespace in a version.
-pub fn clusters(version: &str, namespace: &str) -> String {
+pub(crate) fn clusters(version: &str, namespace: &str) -> String {
     format!("/apis/garage.rajsingh.info/{version}/namespaces/{namespace}/garageclusters")
 }
 
 /// GET.
-pub async fn get(bed: &Bed, path: &str) -> Result<Value> {
+pub(crate) async fn get(bed: &Bed, path: &str) -> Result<Value> {
     request(&bed.client, Method::GET, path, "application/json", None).await
 }
 
 /// POST.
-pub async fn post(client: &kube::Client, path: &str, body: &Value) -> Result<Value> {
+pub(crate) async fn post(client: &kube::Client, path: &str, body: &Value) -> Result<Value> {
     request(client, Method::POST, path, "application/json", Some(body)).await
 }

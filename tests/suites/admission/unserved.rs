@@ -36,7 +36,7 @@ async fn until_served(bed: &Bed, served: bool) -> Result<()> {
     }
 }
 
-pub async fn an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails(
+pub(crate) async fn an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails(
     bed: Arc<Bed>,
 ) -> TestResult {
     let as_it_was = json!([

@@ -40,7 +40,7 @@ fn site(case: &Case) -> Option<StoredSite> {
 
 /// The verdict of offline validation. `seen_as` converts the objects first, as the API server does for a webhook whose rule names
 /// another version. `namespace` is their namespace.
-pub fn verdict(case: &Case, seen_as: Option<Version>, namespace: Option<&str>) -> Verdict {
+pub(crate) fn verdict(case: &Case, seen_as: Option<Version>, namespace: Option<&str>) -> Verdict {
     let view = |mut object: serde_json::Value| {
         if let Some(namespace) = namespace {
             object["metadata"]["namespace"] = json!(namespace);

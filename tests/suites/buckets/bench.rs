@@ -22,7 +22,7 @@ const IDLE: &str = "HOLDFAST_BUCKETS_IDLE";
 const CALLS: &str = "buckets_admin_calls_total";
 const WITHIN: Duration = Duration::from_secs(3000);
 
-pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed).await?;
     let idle: u64 = std::env::var(IDLE).map_or(Ok(300), |seconds| seconds.parse())?;
     for size in std::env::var(SIZES)?.split(',') {

@@ -12,7 +12,9 @@ use serde_json::json;
 
 use super::support::{BUCKET, KEY, World, changes, eventually, object, text, writer_of};
 
-pub async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed).await?;
     let (proxies, counts, secret) = (world.proxies()?, world.counts().await?, world.data("writer").await?);
     // Garage's own error, and a reverse proxy's "not found".
@@ -64,7 +66,7 @@ pub async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(
     Ok(())
 }
 
-pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let (proxies, (buckets, keys)) = (world.proxies()?, world.counts().await?);
     for call in ["CreateBucket", "AddBucketAlias", "RemoveBucketAlias", "ImportKey", "AllowBucketKey"] {
@@ -132,7 +134,9 @@ pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Ar
     Ok(())
 }
 
-pub async fn a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed.clone()).await?;
     for name in ["photos", "fragile"] {
         world.delete(BUCKET, name).await?;
@@ -160,7 +164,9 @@ pub async fn a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off(b
     Ok(())
 }
 
-pub async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed).await?;
     let (proxies, old) = (world.proxies()?, world.get(KEY, "later").await?);
     for proxy in &proxies {

@@ -41,7 +41,7 @@ async fn reverse_proxy(bed: &Bed, garage: SocketAddr) -> Result<(String, String)
     Ok((url, authority.pem()))
 }
 
-pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let (https, ca) = reverse_proxy(&bed, world.members[1].admin()).await?;
     let mut handle: Value =
@@ -120,7 +120,7 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
     Ok(())
 }
 
-pub async fn inherited_objects_change_nothing_until_their_differences_are_accepted(
+pub(crate) async fn inherited_objects_change_nothing_until_their_differences_are_accepted(
     bed: Arc<Bed>,
 ) -> TestResult {
     const IGNORED: &str = "garage.rajsingh.info/cosi-managed";

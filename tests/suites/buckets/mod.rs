@@ -6,7 +6,7 @@ mod handles;
 mod quotas;
 mod recovery;
 mod rpc_secret;
-pub mod support;
+pub(crate) mod support;
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ use rpc_secret::the_rpc_secret_is_changed_across_a_crash_and_no_credential_chang
 use serde_json::json;
 use support::{BUCKET, GRANT, KEY, World, eventually, object, text, writer_of};
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![
@@ -66,7 +66,7 @@ pub fn suite() -> Suite {
     )
 }
 
-pub fn benchmark() -> Suite {
+pub(crate) fn benchmark() -> Suite {
     let options = bed::Options { real_times: true, ..bed::Options::default() };
     Suite::sequence(options, vec![test!(Bench, many_buckets_and_keys_are_measured)])
 }

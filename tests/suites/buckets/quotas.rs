@@ -40,7 +40,9 @@ async fn status(bed: &Bed, arguments: &[&str]) -> Result<String> {
     Ok(output.out)
 }
 
-pub async fn a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let quota = |size: &str| json!({"quotas": {"maxSize": size}});
     world.apply(&[object(BUCKET, NAME, quota("1050k")), object(KEY, NAME, writer_of(NAME))]).await?;

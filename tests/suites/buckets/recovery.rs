@@ -78,7 +78,7 @@ async fn prune(world: &World, namespaces: &[&str]) -> Result {
     Ok(())
 }
 
-pub async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let login = |digit: &str| {
         let data = json!({"access-key-id": format!("GK{}", digit.repeat(24)), "secret-access-key": digit.repeat(64)});
@@ -169,7 +169,9 @@ pub async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>
     .await
 }
 
-pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let bucket = world.admin_post("CreateBucket", json!({"globalAlias": "archive"})).await?;
     let key = world.admin_post("CreateKey", json!({"name": "archivist"})).await?;
@@ -221,7 +223,7 @@ pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
     Ok(())
 }
 
-pub async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved(
+pub(crate) async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved(
     bed: Arc<Bed>,
 ) -> TestResult {
     let world = World::new(bed.clone()).await?;
@@ -311,7 +313,7 @@ impl Drop for Empty {
     }
 }
 
-pub async fn another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access(
+pub(crate) async fn another_garage_gets_other_keys_and_a_restored_one_reports_revoked_access(
     bed: Arc<Bed>,
 ) -> TestResult {
     let world = World::new(bed.clone()).await?;
@@ -368,7 +370,7 @@ pub async fn another_garage_gets_other_keys_and_a_restored_one_reports_revoked_a
     prune(&world, &["again"]).await
 }
 
-pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let empty = Empty::start(&world).await?;
     let point = async |place: &str, url: &str| {

@@ -36,7 +36,9 @@ async fn credentials(world: &World) -> Result<Vec<Value>> {
     Ok(all)
 }
 
-pub async fn the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes(
+    bed: Arc<Bed>,
+) -> TestResult {
     let world = World::new(bed.clone()).await?;
     let (old, before) =
         (world.data("site-a-rpc-secret").await?["rpc-secret"].clone(), credentials(&world).await?);

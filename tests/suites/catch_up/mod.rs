@@ -3,7 +3,7 @@
 
 mod fixture;
 mod proofs;
-pub mod reboots;
+pub(crate) mod reboots;
 mod restarts;
 mod withheld;
 
@@ -15,7 +15,7 @@ fn options() -> bed::Options {
 }
 
 /// The sites wait for nearly all of their time, so they run together.
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         options(),
         8,
@@ -33,7 +33,7 @@ pub fn suite() -> Suite {
 }
 
 /// These restart the operator, which would distort the times of the others.
-pub fn withheld() -> Suite {
+pub(crate) fn withheld() -> Suite {
     Suite::parallel(
         options(),
         7,
@@ -54,7 +54,7 @@ pub fn withheld() -> Suite {
     )
 }
 
-pub fn large() -> Suite {
+pub(crate) fn large() -> Suite {
     let options = bed::Options { optimized_garage: true, ..options() };
     Suite::sequence(options, vec![test!(Soak, restarts::a_site_with_many_objects_is_restarted_and_proven)])
 }

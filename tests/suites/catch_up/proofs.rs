@@ -10,11 +10,11 @@ use serde_json::json;
 use super::fixture::{ALLOWED, Fixture, LONG, SIZE};
 use crate::steps::eventually;
 
-pub async fn a_proof_waits_for_missing_files_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_proof_waits_for_missing_files_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
     missing_files(Fixture::new(&bed, "files").await?).await
 }
 
-pub async fn a_proof_waits_for_missing_files_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_proof_waits_for_missing_files_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
     missing_files(Fixture::with(&bed, "files-oldest", assets::OLDEST_GARAGE, json!({})).await?).await
 }
 
@@ -36,14 +36,14 @@ async fn missing_files(site: Fixture) -> TestResult {
     site.end().await
 }
 
-pub async fn a_missed_multipart_upload_keeps_the_wait(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_missed_multipart_upload_keeps_the_wait(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "multipart").await?;
     site.stop(2).await?;
     site.load.store().begin_upload("parts").await?;
     waits_for_the_row(site, "multipart_upload").await
 }
 
-pub async fn a_missed_k2v_item_keeps_the_wait(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_missed_k2v_item_keeps_the_wait(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::with(&bed, "k2v", assets::GARAGE, json!({"k2vApi": {"bindPort": 3904}})).await?;
     let (member, id) = (site.stop(2).await?.remove(0), site.load.store().key_id());
     let key = site.admin.site.admin_get(&member, &format!("GetKeyInfo?id={id}&showSecretKey=true")).await?;

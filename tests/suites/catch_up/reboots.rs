@@ -18,7 +18,7 @@ use super::fixture::{ALLOWED, PACE, SIZE, remaining, serve_everything};
 use crate::kubelet_claims::install_with;
 use crate::steps::{Admin, WITHIN, eventually};
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::long_on_real_kubelets(vec![test!(
         Soak,
         three_nodes_are_drained_and_rebooted_with_the_production_waits
@@ -46,7 +46,7 @@ async fn three_nodes_are_drained_and_rebooted_with_the_production_waits(bed: Arc
     in_a_row(&admin, &nodes, &names[1..], "5m").await
 }
 
-pub async fn in_a_row(admin: &Admin, nodes: &Kubelets, names: &[&str], timeout: &str) -> TestResult {
+pub(crate) async fn in_a_row(admin: &Admin, nodes: &Kubelets, names: &[&str], timeout: &str) -> TestResult {
     let Admin { bed, site } = admin;
     let service = SocketAddr::new(
         admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?,

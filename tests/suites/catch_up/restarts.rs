@@ -16,13 +16,13 @@ use crate::gateways;
 use crate::rollouts::restarted_one_at_a_time;
 use crate::steps::eventually;
 
-pub async fn the_next_member_stops_after_one_sync_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_next_member_stops_after_one_sync_on_the_newest_garage(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::new(&bed, "newest").await?;
     three_outages(&mut site).await?;
     site.end().await
 }
 
-pub async fn the_next_member_stops_after_one_sync_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_next_member_stops_after_one_sync_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::with(&bed, "oldest", assets::OLDEST_GARAGE, json!({})).await?;
     three_outages(&mut site).await?;
     site.end().await
@@ -48,7 +48,7 @@ async fn three_outages(site: &mut Fixture) -> TestResult {
 }
 
 /// No client writes through the gateway, so it is the last to notice that a Pod has vanished.
-pub async fn the_next_member_stops_only_after_a_gateway_has_reconnected(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_next_member_stops_only_after_a_gateway_has_reconnected(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::new(&bed, "gateway").await?;
     let metadata = gateways::volumes(&bed, "gateway-4", "gateways").await?;
     site.admin.edit(json!({"gateway": {"replicas": 1, "metadata": metadata}})).await?;
@@ -77,7 +77,7 @@ pub async fn the_next_member_stops_only_after_a_gateway_has_reconnected(bed: Arc
     site.end().await
 }
 
-pub async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::with(&bed, "rollout", assets::OLDEST_GARAGE, json!({})).await?;
     site.load.run(PACE);
     let (begun, image, admin) = (Instant::now(), garage_image(assets::GARAGE), &site.admin);
@@ -102,7 +102,7 @@ pub async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(bed: Ar
     site.end().await
 }
 
-pub async fn a_site_with_many_objects_is_restarted_and_proven(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_site_with_many_objects_is_restarted_and_proven(bed: Arc<Bed>) -> TestResult {
     const WRITERS: u64 = 16;
     let mut site = Fixture::new(&bed, "large").await?;
     let many =

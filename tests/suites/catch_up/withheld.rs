@@ -38,7 +38,7 @@ async fn withholds(site: &Fixture, cause: &str, event: impl Future<Output = Test
     }
 }
 
-pub async fn a_new_identity_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_new_identity_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "identity").await?;
     let replace = Box::pin(async {
         let admin = &site.admin;
@@ -53,7 +53,7 @@ pub async fn a_new_identity_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn a_hold_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_hold_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "hold").await?;
     site.prove("proof of an empty site").await?;
     withholds(&site, "held or replaced", async {
@@ -66,7 +66,7 @@ pub async fn a_hold_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn no_stop_is_allowed_while_a_member_accepts_a_deleted_key(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn no_stop_is_allowed_while_a_member_accepts_a_deleted_key(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "key").await?;
     let (other, store) = (site.stop(2).await?.remove(0), site.load.store());
     site.admin.site.admin_post(&other, &format!("DeleteKey?id={}", store.key_id()), json!({})).await?;
@@ -90,7 +90,9 @@ pub async fn no_stop_is_allowed_while_a_member_accepts_a_deleted_key(bed: Arc<Be
     site.end().await
 }
 
-pub async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(
+    bed: Arc<Bed>,
+) -> TestResult {
     let site = Fixture::new(&bed, "read-only").await?;
     withholds(&site, "has not stored a block", async {
         site.stop(2).await?;
@@ -110,7 +112,7 @@ pub async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(bed: A
     site.end().await
 }
 
-pub async fn another_file_system_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn another_file_system_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "file-system").await?;
     withholds(&site, "file system has changed", async {
         site.vanish(2).await?;
@@ -121,7 +123,7 @@ pub async fn another_file_system_withholds_the_stop(bed: Arc<Bed>) -> TestResult
     site.end().await
 }
 
-pub async fn lost_metadata_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn lost_metadata_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "metadata").await?;
     site.load.write(100, SIZE).await?;
     site.until("the databases to be recorded", |_, status| {
@@ -137,7 +139,7 @@ pub async fn lost_metadata_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "full").await?;
     withholds(&site, "a disk was full", async {
         bed.disks.fill(site.node(2), &Fixture::data(), 1 << 20)?;
@@ -148,7 +150,7 @@ pub async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "refused").await?;
     withholds(&site, "has refused a write", async {
         bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
@@ -158,7 +160,7 @@ pub async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = Fixture::new(&bed, "layout").await?;
     withholds(&site, "the layout is new or has changed", async {
         site.load.write(5, SIZE).await?;
@@ -170,7 +172,7 @@ pub async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let spec = json!({"replication": {"consistencyMode": "degraded"}});
     let site = Fixture::with(&bed, "mode", assets::GARAGE, spec).await?;
     withholds(&site, "another consistencyMode", async {
@@ -181,7 +183,7 @@ pub async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     site.end().await
 }
 
-pub async fn a_member_that_crashes_on_a_new_version_stops_the_rollout(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_member_that_crashes_on_a_new_version_stops_the_rollout(bed: Arc<Bed>) -> TestResult {
     const CAUSE: &str = "may crash again";
     let site = Fixture::with(&bed, "crash", assets::OLDEST_GARAGE, json!({})).await?;
     let image = garage_image(assets::GARAGE);
@@ -206,7 +208,9 @@ pub async fn a_member_that_crashes_on_a_new_version_stops_the_rollout(bed: Arc<B
 }
 
 /// The site is catching up when its record is created, as after an upgrade from a release that ignored the field.
-pub async fn neither_the_field_nor_a_new_operator_launches_or_restarts_anything(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn neither_the_field_nor_a_new_operator_launches_or_restarts_anything(
+    bed: Arc<Bed>,
+) -> TestResult {
     let site = on_own_nodes(&bed, "upgraded", assets::GARAGE, json!({})).await?;
     let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "objects").await?));
     let site = Fixture { admin: Admin { bed: bed.clone(), site }, load };

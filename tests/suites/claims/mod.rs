@@ -23,7 +23,7 @@ const FROZEN: &str = "no claim may be created now";
 /// What was written to the default group before anything happened.
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

@@ -21,7 +21,7 @@ const ONE_OF_THREE: Shape = Shape { is_pool: false, members: 1, nodes: 3, factor
 /// The phases that last long enough to be seen on any machine.
 const PHASES: [&str; 5] = ["Proving", "Restarting", "Syncing", "Opening", "Verifying"];
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

@@ -15,20 +15,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::steps::{Admin, Result, eventually};
 
-pub const REQUEST: &str = "garage.rajsingh.info/raise-replication-factor";
-pub const CONDITION: &str = "ReplicationFactorRaised";
+pub(crate) const REQUEST: &str = "garage.rajsingh.info/raise-replication-factor";
+pub(crate) const CONDITION: &str = "ReplicationFactorRaised";
 /// The deadline of a phase. Garage passes on a block ten minutes after its references.
 const PHASE_WITHIN: Duration = Duration::from_secs(2400);
 
 /// How many members a site starts with, how many Nodes it has disks on, and its factor.
-pub struct Shape {
+pub(crate) struct Shape {
     pub is_pool: bool,
     pub members: usize,
     pub nodes: usize,
     pub factor: u8,
 }
 
-pub struct Watched {
+pub(crate) struct Watched {
     pub admin: Admin,
     pub objects: Arc<Population>,
     load: Load,
@@ -41,7 +41,7 @@ pub struct Watched {
 
 impl Watched {
     /// Starts a site in a namespace of this name, and fills it.
-    pub async fn start(bed: &Arc<Bed>, name: &str, shape: &Shape, objects: usize) -> Result<Self> {
+    pub(crate) async fn start(bed: &Arc<Bed>, name: &str, shape: &Shape, objects: usize) -> Result<Self> {
         bed.ensure_operator().await?;
         let nodes: Vec<String> = (1..=shape.nodes).map(|n| format!("{name}-{n}")).collect();
         let mut site = Site { namespace: name.to_owned(), pools: Vec::new(), ..Site::new(assets::GARAGE) };
@@ -75,7 +75,7 @@ impl Watched {
 
     /// Writes and reads at the address of every Pod, so that no Service hides a wrong answer. Only a member that the change has added
     /// may answer 403, because it starts without a role, and only while the Service sends no client to it.
-    pub fn start_clients(&mut self) {
+    pub(crate) fn start_clients(&mut self) {
         self.load.run(Pace { pause: Duration::from_millis(500), ..Pace::default() });
         let (bed, site) = (self.admin.bed.clone(), self.admin.site.clone());
         let (objects, live, stop) = (self.objects.clone(), self.load.store().clone(), self.stop.clone());
@@ -114,7 +114,7 @@ impl Watched {
         }));
     }
 
-    pub async fn stop_clients(&mut self) -> Result<()> {
+    pub(crate) async fn stop_clients(&mut self) -> Result<()> {
         self.stop.cancel();
         let report = self.load.stop().await;
         let (wrong, correct) = self.reader.take().ok_or("no client runs")?.await?;
@@ -130,7 +130,7 @@ impl Watched {
     }
 
     /// Reads every object from the members that run.
-    pub async fn read_back(&self) -> Result<usize> {
+    pub(crate) async fn read_back(&self) -> Result<usize> {
         eventually("every object is read back", async || {
             let endpoints: Vec<_> =
                 self.admin.site.members(&self.admin.bed).await?.iter().map(Member::s3).collect();
@@ -149,7 +149,7 @@ impl Watched {
     }
 
     /// Follows the change to its end, and kills the leading operator in each phase. Returns the phases.
-    pub async fn follow_with_kills(&self) -> Result<BTreeSet<String>> {
+    pub(crate) async fn follow_with_kills(&self) -> Result<BTreeSet<String>> {
         let Admin { bed, site } = &self.admin;
         let (mut seen, mut scans) = (BTreeSet::new(), None);
         loop {
@@ -202,13 +202,13 @@ async fn clean_up_uploads(bed: &Bed, site: &Site) -> Result<()> {
     Ok(site.admin_post(&member, "RetryBlockResync?node=*", json!({"all": true})).await.map(drop)?)
 }
 
-pub fn phase(object: &Value) -> &str {
+pub(crate) fn phase(object: &Value) -> &str {
     object["status"]["factorChange"]["phase"].as_str().unwrap_or_default()
 }
 
 impl Admin {
     /// Waits until exactly so many members have roles, and the operator has seen their disks.
-    pub async fn await_ready(&self, members: usize) -> Result<()> {
+    pub(crate) async fn await_ready(&self, members: usize) -> Result<()> {
         eventually("the members are ready", async || {
             let nodes: Value = serde_json::from_str(&self.kubectl("get garagenodes -o json").await?)?;
             let all = nodes["items"].as_array().cloned().unwrap_or_default();
@@ -226,7 +226,7 @@ impl Admin {
         .await
     }
 
-    pub async fn await_phase(&self, wanted: &str) -> Result<Value> {
+    pub(crate) async fn await_phase(&self, wanted: &str) -> Result<Value> {
         let reached = |object: &Value| {
             if phase(object) == wanted {
                 Ok(object.clone())
@@ -238,7 +238,7 @@ impl Admin {
     }
 
     /// Applies the manifest with this request and these fields of the spec, as a commit would.
-    pub async fn commit(&self, request: Option<&str>, spec: &Value) -> Result<String> {
+    pub(crate) async fn commit(&self, request: Option<&str>, spec: &Value) -> Result<String> {
         let mut cluster = self.site.garage_cluster();
         json_patch::merge(&mut cluster["spec"], spec);
         if let Some(request) = request {
@@ -248,18 +248,18 @@ impl Admin {
     }
 
     /// The refusal of such a commit.
-    pub async fn refusal(&self, request: Option<&str>, spec: &Value) -> String {
+    pub(crate) async fn refusal(&self, request: Option<&str>, spec: &Value) -> String {
         self.commit(request, spec).await.expect_err("the commit is refused").to_string()
     }
 
     /// Keeps a Pod from being replaced, or lets it go.
-    pub async fn pin_pod(&self, pod: &str, is_pinned: bool) -> Result<()> {
+    pub(crate) async fn pin_pod(&self, pod: &str, is_pinned: bool) -> Result<()> {
         let finalizers = json!({"metadata": {"finalizers": is_pinned.then_some(["example.org/slow"])}});
         self.kubectl(&format!("patch pod {pod} --type=merge --patch {finalizers}")).await.map(drop)
     }
 
     /// Holds a member and erases its disks.
-    pub async fn erase(&self, member: &str, node: &str, paths: &[String]) -> Result<()> {
+    pub(crate) async fn erase(&self, member: &str, node: &str, paths: &[String]) -> Result<()> {
         self.run(&format!("hold {member}"), 0).await?;
         // On a busy machine, a missed write may have ended the proof.
         self.await_hold_proving_again().await?;
@@ -267,7 +267,7 @@ impl Admin {
     }
 
     /// Deletes the site, so that its processes do not slow down the next test.
-    pub async fn delete(&self) -> Result<()> {
+    pub(crate) async fn delete(&self) -> Result<()> {
         self.kubectl(&format!("delete garagecluster {} --cascade=foreground --timeout=10m", self.site.name))
             .await
             .map(drop)

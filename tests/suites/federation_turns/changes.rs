@@ -18,7 +18,7 @@ use super::sites::{self, Federation, READY, WITHIN, says};
 use crate::gateways;
 use crate::steps::{Admin, Result, eventually};
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

@@ -15,7 +15,7 @@ use crate::steps::{Admin, Result, eventually};
 
 const SECTION: &str = "A site is lost";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
@@ -79,7 +79,7 @@ async fn read_back_without(federation: &Federation, admin: &Admin) -> Result<()>
 }
 
 /// The short form, which runs in the suite `federation_turns`. It has no clients meanwhile.
-pub async fn a_follower_with_one_member_comes_back_with_its_key(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_follower_with_one_member_comes_back_with_its_key(bed: Arc<Bed>) -> TestResult {
     let federation @ Federation { south, .. } = Federation::get(&bed).await?;
     declare_key(south).await?;
     let (key, lost) = (key_id(south).await?, identities(south).await?);

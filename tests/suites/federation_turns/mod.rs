@@ -1,8 +1,8 @@
 //! Three sites in three namespaces, each with an operator of its own, that connect and take turns. The operators learn about each
 //! other only from Garage. Members have only the addresses of their Pods, until a test gives one a `publicEndpoint`.
 
-pub mod changes;
-pub mod loss;
+pub(crate) mod changes;
+pub(crate) mod loss;
 mod runbook;
 mod sites;
 
@@ -27,7 +27,7 @@ const MEMBER: &str = "store-storage-0";
 /// The set of volumes that replaces the first one.
 const SECOND: &str = "second";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

@@ -8,7 +8,7 @@ use super::sites::Federation;
 use crate::steps::{Admin, Result, eventually, manual};
 
 /// Runs one shell block of a section, with these words replaced. Each context is a namespace here, and `garage` talks to the clients' member.
-pub async fn follow(
+pub(crate) async fn follow(
     federation: &Federation,
     section: &str,
     block: usize,
@@ -35,16 +35,16 @@ pub async fn follow(
 }
 
 /// Requests a proof of the three sites, and waits for them.
-pub async fn verify(federation: &Federation) -> Result<()> {
+pub(crate) async fn verify(federation: &Federation) -> Result<()> {
     follow(federation, "Verify the federation", 0, &[]).await.map(drop)
 }
 
-pub async fn next_version(federation: &Federation) -> Result<u64> {
+pub(crate) async fn next_version(federation: &Federation) -> Result<u64> {
     Ok(federation.layout().await?["version"].as_u64().ok_or("the layout has no version")? + 1)
 }
 
 /// Destroys a site with its disks and all its objects. Its Nodes are left with empty disks, and without volumes.
-pub async fn destroy(admin @ Admin { bed, site }: &Admin) -> Result<()> {
+pub(crate) async fn destroy(admin @ Admin { bed, site }: &Admin) -> Result<()> {
     admin.kubectl("delete garagecluster store --cascade=foreground --timeout=5m").await?;
     // Nothing is left of its Kubernetes to act on a deletion.
     for name in admin.kubectl("get garagekeys,garagebuckets -o name").await?.lines() {
@@ -66,7 +66,7 @@ pub async fn destroy(admin @ Admin { bed, site }: &Admin) -> Result<()> {
 }
 
 /// Declares the GarageKey `backup`.
-pub async fn declare_key(Admin { bed, site }: &Admin) -> Result<()> {
+pub(crate) async fn declare_key(Admin { bed, site }: &Admin) -> Result<()> {
     let key = json!({
         "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageKey", "metadata": {"name": "backup", "namespace": site.namespace},
         "spec": {"clusterRef": {"name": site.name}},
@@ -75,7 +75,7 @@ pub async fn declare_key(Admin { bed, site }: &Admin) -> Result<()> {
 }
 
 /// The ID of that key, once the ledger has it.
-pub async fn key_id(admin: &Admin) -> Result<String> {
+pub(crate) async fn key_id(admin: &Admin) -> Result<String> {
     admin.kubectl("wait garagekey/backup --for=condition=Recoverable --timeout=5m").await?;
     admin.kubectl("get garagekey backup -o jsonpath={.status.accessKeyId}").await
 }

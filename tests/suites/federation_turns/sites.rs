@@ -17,12 +17,12 @@ use tokio::sync::OnceCell;
 
 use crate::steps::{Admin, Result, eventually};
 
-pub const READY: &str = "FederationReady";
-pub const ALLOWED: &str = "DisruptionAllowed";
-pub const WITHIN: Duration = Duration::from_secs(300);
+pub(crate) const READY: &str = "FederationReady";
+pub(crate) const ALLOWED: &str = "DisruptionAllowed";
+pub(crate) const WITHIN: Duration = Duration::from_secs(300);
 const ZONES: [&str; 4] = ["east", "south", "west", "north"];
 
-pub struct Federation {
+pub(crate) struct Federation {
     pub bed: Arc<Bed>,
     /// The Node whose member clients use. No test takes it down under load.
     entry: &'static str,
@@ -36,12 +36,12 @@ pub struct Federation {
     overlaps: Arc<Mutex<BTreeSet<Vec<String>>>>,
 }
 
-pub fn admin_port(zone: &str) -> usize {
+pub(crate) fn admin_port(zone: &str) -> usize {
     13_903 + ZONES.iter().position(|it| *it == zone).unwrap()
 }
 
 /// A Follower. The sites have one name and one list of sites, as they would with a shared Git repository.
-pub fn site(bed: &Arc<Bed>, zone: &str, members: usize) -> Admin {
+pub(crate) fn site(bed: &Arc<Bed>, zone: &str, members: usize) -> Admin {
     let entry = |zone: &&str| {
         let endpoint = format!("http://{HOST_IP}:{}", admin_port(zone));
         json!({"name": zone, "zone": zone, "connection": {"adminApiEndpoint": endpoint}})
@@ -65,7 +65,7 @@ pub fn site(bed: &Arc<Bed>, zone: &str, members: usize) -> Admin {
 }
 
 /// Prepares the machines of a site, and applies its manifests.
-pub async fn apply(Admin { bed, site }: &Admin, rpc_secret: &str) -> Result<()> {
+pub(crate) async fn apply(Admin { bed, site }: &Admin, rpc_secret: &str) -> Result<()> {
     site.prepare(bed).await?;
     for node in site.nodes() {
         bed.add_node(&node, &[("site", &site.namespace)]).await?;
@@ -119,7 +119,7 @@ async fn install_operators(bed: &Bed) -> Result<()> {
 }
 
 /// The objects that a Follower prints for the Writer, once it does.
-pub async fn for_writer(Admin { bed, site }: &Admin) -> Result<String> {
+pub(crate) async fn for_writer(Admin { bed, site }: &Admin) -> Result<String> {
     let list = |object: &Value| {
         let list = &object["status"]["federation"]["forWriter"];
         let without_role =
@@ -131,7 +131,12 @@ pub async fn for_writer(Admin { bed, site }: &Admin) -> Result<String> {
 }
 
 /// Waits until a condition of a site has a reason, and these words in its message. Returns the message.
-pub async fn says(Admin { bed, site }: &Admin, kind: &str, reason: &str, words: &str) -> Result<String> {
+pub(crate) async fn says(
+    Admin { bed, site }: &Admin,
+    kind: &str,
+    reason: &str,
+    words: &str,
+) -> Result<String> {
     let what = format!("{kind}/{reason} with {words:?} in {}", site.namespace);
     let fits = |object: &Value| {
         let found = condition(object, kind);
@@ -159,12 +164,16 @@ async fn watch_permissions(bed: Arc<Bed>, overlaps: Arc<Mutex<BTreeSet<Vec<Strin
 
 impl Federation {
     /// The federation whose Writer has two members.
-    pub async fn get(bed: &Arc<Bed>) -> Result<&'static Self> {
+    pub(crate) async fn get(bed: &Arc<Bed>) -> Result<&'static Self> {
         Self::with(bed, [2, 1, 1], "east-2").await
     }
 
     /// Forms the federation from its manifests, unless an earlier test did. The sites have so many members, four in all.
-    pub async fn with(bed: &Arc<Bed>, members: [usize; 3], entry: &'static str) -> Result<&'static Self> {
+    pub(crate) async fn with(
+        bed: &Arc<Bed>,
+        members: [usize; 3],
+        entry: &'static str,
+    ) -> Result<&'static Self> {
         static FEDERATION: OnceCell<std::result::Result<Federation, String>> = OnceCell::const_new();
         let form =
             async || Box::pin(Self::form(bed, members, entry)).await.map_err(|error| error.to_string());
@@ -195,11 +204,11 @@ impl Federation {
         Ok(Self { bed: bed.clone(), entry, east, south, west, load: load.into(), balancer, overlaps })
     }
 
-    pub fn sites(&self) -> [&Admin; 3] {
+    pub(crate) fn sites(&self) -> [&Admin; 3] {
         [&self.east, &self.south, &self.west]
     }
 
-    pub async fn members(&self) -> Result<Vec<Member>> {
+    pub(crate) async fn members(&self) -> Result<Vec<Member>> {
         let mut all = Vec::new();
         for Admin { bed, site } in self.sites() {
             all.extend(site.members(bed).await?);
@@ -207,7 +216,7 @@ impl Federation {
         Ok(all)
     }
 
-    pub async fn entry(&self) -> Result<Member> {
+    pub(crate) async fn entry(&self) -> Result<Member> {
         Ok(self
             .members()
             .await?
@@ -216,12 +225,12 @@ impl Federation {
             .ok_or("the clients' member does not run")?)
     }
 
-    pub async fn layout(&self) -> Result<Value> {
+    pub(crate) async fn layout(&self) -> Result<Value> {
         Ok(self.east.site.admin_get(&self.entry().await?, "GetClusterLayout").await?)
     }
 
     /// Gives the Writer the objects that a Follower prints, and waits until it prints none.
-    pub async fn declare(&self, follower: &Admin) -> Result<()> {
+    pub(crate) async fn declare(&self, follower: &Admin) -> Result<()> {
         self.bed
             .kubectl_with(&["-n", "east", "apply", "-f", "-"], Some(&for_writer(follower).await?))
             .await?;
@@ -232,7 +241,7 @@ impl Federation {
     }
 
     /// Waits until each member sees all four, as Garage itself says.
-    pub async fn wait_connected(&self) -> Result<()> {
+    pub(crate) async fn wait_connected(&self) -> Result<()> {
         eventually("every member sees the others", async || {
             let members = self.members().await?;
             for member in &members {
@@ -247,7 +256,7 @@ impl Federation {
     }
 
     /// Cuts the links between a site and the others, or repairs them. Its operator still reaches its own members and the API server.
-    pub async fn cut_off(&self, admin: &Admin, is_cut: bool) -> Result<()> {
+    pub(crate) async fn cut_off(&self, admin: &Admin, is_cut: bool) -> Result<()> {
         let (zone, own) = (&admin.site.namespace, admin.site.members(&self.bed).await?);
         for other in self.members().await?.iter().filter(|it| !it.node.starts_with(zone)) {
             for member in &own {
@@ -264,7 +273,7 @@ impl Federation {
     }
 
     /// Runs a step while clients read and write. No request may fail, and every object that was acknowledged must be read back.
-    pub async fn under_load(&self, step: impl Future<Output = Result<()>>) -> Result<()> {
+    pub(crate) async fn under_load(&self, step: impl Future<Output = Result<()>>) -> Result<()> {
         let mut load = self.load.lock().await;
         load.store().set_endpoints(&[self.entry().await?.s3()]);
         let before = load.report();
@@ -283,7 +292,7 @@ impl Federation {
     }
 
     /// Reads every object through each site in turn.
-    pub async fn read_back(&self, load: &Load) -> Result<()> {
+    pub(crate) async fn read_back(&self, load: &Load) -> Result<()> {
         self.wait_connected().await?;
         load.store().use_members(&self.members().await?);
         self.east.read_back(load).await

@@ -16,7 +16,9 @@ use crate::steps::{WITHIN, eventually};
 /// A health check that is expected to fail waits this long.
 const BRIEFLY: &str = "3s";
 
-pub async fn a_site_a_grant_and_a_key_apply_in_one_commit_and_do_not_drift(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_site_a_grant_and_a_key_apply_in_one_commit_and_do_not_drift(
+    bed: Arc<Bed>,
+) -> TestResult {
     let git = Repository::applied(bed.clone()).await?;
     let world = git.world().await?;
     // The Secrets exist as soon as Flux reports the commit as ready.
@@ -32,7 +34,7 @@ pub async fn a_site_a_grant_and_a_key_apply_in_one_commit_and_do_not_drift(bed: 
     Ok(())
 }
 
-pub async fn an_unseen_or_broken_object_is_not_ready(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_unseen_or_broken_object_is_not_ready(bed: Arc<Bed>) -> TestResult {
     let git = Repository::new(bed).await?;
     let (world, by_kstatus) =
         (git.world().await?, git.with(&json!({"healthCheckExprs": null, "timeout": BRIEFLY})));
@@ -58,7 +60,7 @@ pub async fn an_unseen_or_broken_object_is_not_ready(bed: Arc<Bed>) -> TestResul
     git.flux(&by_kstatus, &[], &objects, "").await.map(drop)
 }
 
-pub async fn an_object_without_its_grant_gets_nothing_and_learns_nothing(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_object_without_its_grant_gets_nothing_and_learns_nothing(bed: Arc<Bed>) -> TestResult {
     let git = Repository::applied(bed.clone()).await?;
     let world = git.world().await?;
     let (photos, app) = (world.get(BUCKET, "photos").await?, world.get(KEY, "photos-app").await?);
@@ -126,7 +128,7 @@ pub async fn an_object_without_its_grant_gets_nothing_and_learns_nothing(bed: Ar
     world.gone(BUCKET, "wanted").await
 }
 
-pub async fn a_bad_annotation_fails_the_commit_and_stores_nothing(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_bad_annotation_fails_the_commit_and_stores_nothing(bed: Arc<Bed>) -> TestResult {
     let mut git = Repository::applied(bed).await?;
     let before = git.objects.clone();
     git.edit("site-a", &json!({"metadata": {"annotations": {HOLD: "site-a-storage-9"}}}));
@@ -137,7 +139,7 @@ pub async fn a_bad_annotation_fails_the_commit_and_stores_nothing(bed: Arc<Bed>)
     Ok(())
 }
 
-pub async fn a_bad_image_is_not_rolled_out_and_a_stopped_member_blocks_no_application(
+pub(crate) async fn a_bad_image_is_not_rolled_out_and_a_stopped_member_blocks_no_application(
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut git = Repository::applied(bed.clone()).await?;

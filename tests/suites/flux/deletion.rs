@@ -12,7 +12,7 @@ use crate::steps::{eventually, manual};
 
 const REFUSAL: &str = "protected from deletion";
 
-pub async fn a_typo_with_force_deletes_nothing(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_typo_with_force_deletes_nothing(bed: Arc<Bed>) -> TestResult {
     let mut git = Repository::applied(bed).await?;
     let (load, before, correct) = (git.write().await?, git.identities().await?, git.objects.clone());
     git.serving = git.with(&json!({"force": true}));
@@ -30,7 +30,7 @@ pub async fn a_typo_with_force_deletes_nothing(bed: Arc<Bed>) -> TestResult {
     git.admin.read_back(&load).await
 }
 
-pub async fn a_pruned_namespace_keeps_serving_also_without_the_operator(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_pruned_namespace_keeps_serving_also_without_the_operator(bed: Arc<Bed>) -> TestResult {
     let mut git = Repository::applied(bed.clone()).await?;
     let (load, before) = (git.write().await?, git.identities().await?);
     // Only the label is left to protect them.
@@ -58,7 +58,9 @@ pub async fn a_pruned_namespace_keeps_serving_also_without_the_operator(bed: Arc
     git.commit().await.map(drop)
 }
 
-pub async fn a_site_whose_namespace_was_deleted_names_its_volumes_and_returns(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_site_whose_namespace_was_deleted_names_its_volumes_and_returns(
+    bed: Arc<Bed>,
+) -> TestResult {
     let git = Repository::applied(bed.clone()).await?;
     let (admin, world) = (&git.admin, git.world().await?);
     let (load, before, credentials) =

@@ -25,7 +25,7 @@ use self::requests::{
     a_used_revision_gets_a_warning_and_an_event,
 };
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

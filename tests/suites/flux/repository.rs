@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::buckets::support::{World, is_undecided};
 use crate::steps::{Admin, Result, eventually};
 
-pub struct Repository {
+pub(crate) struct Repository {
     pub admin: Admin,
     /// The manifests of the next commit.
     pub objects: Vec<Value>,
@@ -30,7 +30,7 @@ fn documents(file: &Path) -> Result<Vec<Value>> {
 
 impl Repository {
     /// The example, with the operator and the volumes that it needs.
-    pub async fn new(bed: Arc<Bed>) -> Result<Self> {
+    pub(crate) async fn new(bed: Arc<Bed>) -> Result<Self> {
         let (example, mut objects) = (workspace().join("examples/gitops"), Vec::new());
         for file in std::fs::read_dir(example.join("site"))? {
             objects.extend(documents(&file?.path())?);
@@ -47,7 +47,7 @@ impl Repository {
     }
 
     /// The same, applied and ready.
-    pub async fn applied(bed: Arc<Bed>) -> Result<Self> {
+    pub(crate) async fn applied(bed: Arc<Bed>) -> Result<Self> {
         let mut git = Self::new(bed).await?;
         git.commit().await?;
         git.admin.use_generated_token().await?;
@@ -55,12 +55,12 @@ impl Repository {
     }
 
     /// Merges a patch into the manifest of this name.
-    pub fn edit(&mut self, name: &str, patch: &Value) {
+    pub(crate) fn edit(&mut self, name: &str, patch: &Value) {
         json_patch::merge(self.objects.iter_mut().find(|it| it["metadata"]["name"] == name).unwrap(), patch);
     }
 
     /// Applies the manifests and waits until they are ready. Like Flux, it tries again after a failure.
-    pub async fn commit(&self) -> Result<String> {
+    pub(crate) async fn commit(&self) -> Result<String> {
         eventually("the Kustomization is ready", async || {
             self.flux(&self.serving, &self.objects, &[], "").await
         })
@@ -68,26 +68,26 @@ impl Repository {
     }
 
     /// Applies the manifests once, and waits for nothing.
-    pub async fn apply(&self) -> Result<String> {
+    pub(crate) async fn apply(&self) -> Result<String> {
         self.flux(&self.with(&json!({"wait": false})), &self.objects, &[], "").await
     }
 
     /// Runs the health check for the rollout.
-    pub async fn rolled_out(&self, timeout: &str) -> Result<String> {
+    pub(crate) async fn rolled_out(&self, timeout: &str) -> Result<String> {
         let mut kustomization = self.rolled_out.clone();
         kustomization["spec"]["timeout"] = json!(timeout);
         self.flux(&kustomization, &[], &[], "").await
     }
 
     /// The Kustomization with other settings.
-    pub fn with(&self, spec: &Value) -> Value {
+    pub(crate) fn with(&self, spec: &Value) -> Value {
         let mut kustomization = self.serving.clone();
         json_patch::merge(&mut kustomization["spec"], spec);
         kustomization
     }
 
     /// One reconciliation. Flux also takes over the fields of the `overridden` field manager.
-    pub async fn flux(
+    pub(crate) async fn flux(
         &self,
         kustomization: &Value,
         objects: &[Value],
@@ -113,13 +113,13 @@ impl Repository {
         Ok(decided.await??)
     }
 
-    pub async fn world(&self) -> Result<World> {
+    pub(crate) async fn world(&self) -> Result<World> {
         let Admin { bed, site } = &self.admin;
         Ok(World { bed: bed.clone(), site: site.clone(), members: site.members(bed).await? })
     }
 
     /// Writes objects with the credentials that the application has now.
-    pub async fn write(&self) -> Result<Load> {
+    pub(crate) async fn write(&self) -> Result<Load> {
         let world = self.world().await?;
         world.put("photos-app", "photos").await?;
         let load = Load::new(Arc::new(world.s3("photos-app", "photos").await?));
@@ -128,7 +128,7 @@ impl Repository {
     }
 
     /// The objects that hold data or credentials. The text changes when one is deleted.
-    pub async fn identities(&self) -> Result<String> {
+    pub(crate) async fn identities(&self) -> Result<String> {
         self.admin
             .kubectl("get gc,gb,gk,pvc -o jsonpath={.items[*].metadata['uid','deletionTimestamp']}")
             .await
@@ -136,13 +136,13 @@ impl Repository {
 }
 
 #[track_caller]
-pub fn fails_with(result: Result<String>, words: &str) {
+pub(crate) fn fails_with(result: Result<String>, words: &str) {
     let failure = result.expect_err(words).to_string();
     assert!(failure.contains(words), "no {words:?} in {failure}");
 }
 
 #[track_caller]
-pub fn assert_no_drift(changes: &str) {
+pub(crate) fn assert_no_drift(changes: &str) {
     assert!(
         changes.contains("GarageCluster") && changes.lines().all(|line| line.ends_with(" unchanged")),
         "{changes}"

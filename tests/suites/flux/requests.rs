@@ -23,7 +23,9 @@ async fn held(bed: &Bed, site: &Site) -> Result<Value, holdfast_tests::Error> {
 }
 
 /// Without a proof, the hold only waits. It must merely be acknowledged before Flux runs.
-pub async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(
+    bed: Arc<Bed>,
+) -> TestResult {
     let git = Repository::applied(bed.clone()).await?;
     let site = git.admin.site.clone();
     let before = site.get(&bed.client).await?;
@@ -67,7 +69,7 @@ pub async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: A
     Ok(())
 }
 
-pub async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed>) -> TestResult {
     let git = Repository::applied(bed.clone()).await?;
     let site = git.admin.site.clone();
     git.admin.prove().await?;
@@ -91,7 +93,7 @@ pub async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc
     Ok(())
 }
 
-pub async fn a_restored_token_restarts_no_proof(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_restored_token_restarts_no_proof(bed: Arc<Bed>) -> TestResult {
     const VERIFY: &str = "garage.rajsingh.info/verify-redundancy";
     let mut git = Repository::applied(bed.clone()).await?;
     let site = git.admin.site.clone();
@@ -132,7 +134,7 @@ pub async fn a_restored_token_restarts_no_proof(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
-pub async fn a_cleanup_in_git_runs_once(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_cleanup_in_git_runs_once(bed: Arc<Bed>) -> TestResult {
     let mut git = Repository::applied(bed).await?;
     let world = git.world().await?;
     let store = world.s3("photos-app", "photos").await?;
@@ -158,7 +160,7 @@ pub async fn a_cleanup_in_git_runs_once(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
-pub async fn a_manual_change_of_a_size_from_git_gets_a_warning(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_manual_change_of_a_size_from_git_gets_a_warning(bed: Arc<Bed>) -> TestResult {
     Repository::applied(bed.clone()).await?;
     let patch = json!({"spec": {"storage": {"data": {"size": "6Gi"}}}}).to_string();
     let command = [
@@ -184,7 +186,7 @@ pub async fn a_manual_change_of_a_size_from_git_gets_a_warning(bed: Arc<Bed>) ->
     .await
 }
 
-pub async fn a_used_revision_gets_a_warning_and_an_event(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_used_revision_gets_a_warning_and_an_event(bed: Arc<Bed>) -> TestResult {
     let world = Repository::applied(bed).await?.world().await?;
     let set = async |spec: Value| {
         let warnings = world.apply_text(&object(KEY, "leaked", spec).to_string()).await?;

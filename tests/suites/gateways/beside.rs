@@ -13,16 +13,18 @@ use super::{Clients, roles, says, serving, volumes};
 use crate::replace_disk::on_claims::admin;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
-pub const SERVICE: &str = "site-a-gateway";
+pub(crate) const SERVICE: &str = "site-a-gateway";
 
 /// Asks for so many gateways, on Nodes without a member.
-pub async fn scale(admin: &Admin, replicas: usize) -> Result<()> {
+pub(crate) async fn scale(admin: &Admin, replicas: usize) -> Result<()> {
     volumes(&admin.bed, "gw-1", "gateway").await?;
     let metadata = volumes(&admin.bed, "gw-2", "gateway").await?;
     admin.edit(json!({"gateway": {"replicas": replicas, "metadata": metadata}})).await.map(drop)
 }
 
-pub async fn gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer(
+    bed: Arc<Bed>,
+) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, members) = (&admin.site, admin.site.members(&bed).await?);
     let store = site.store(&members, "scaled").await?;
@@ -108,7 +110,9 @@ async fn revoke_a_key_while_one_cannot_be_dialed(admin: &Admin, clients: &Client
     Ok(())
 }
 
-pub async fn gateways_roll_out_survive_a_prune_and_can_be_written_by_hand(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn gateways_roll_out_survive_a_prune_and_can_be_written_by_hand(
+    bed: Arc<Bed>,
+) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, members) = (&admin.site, admin.site.members(&bed).await?);
     let store = site.store(&members, "rolled").await?;
@@ -171,7 +175,7 @@ async fn the_budget_works_without_the_operator(admin: &Admin) -> Result<()> {
 }
 
 /// Follows 'A gateway is down' in the manual.
-pub async fn a_dead_machine_with_a_member_and_a_gateway_is_replaced(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_dead_machine_with_a_member_and_a_gateway_is_replaced(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, members) = (&admin.site, admin.site.members(&bed).await?);
     let (store, member) = (site.store(&members[..1], "dead").await?, admin.member_on("kn-3").await?);

@@ -38,7 +38,7 @@ async fn start_nas(Admin { bed, site }: &Admin, rpc_secret: &str) -> Result<(Chi
     Ok((process, nas))
 }
 
-pub async fn an_edge_gateway_serves_a_garage_outside_of_kubernetes(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_edge_gateway_serves_a_garage_outside_of_kubernetes(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
     let (_balancer, rpc_secret) = (Balancer::start(bed.clone()), "5a".repeat(32));
     let site = Site { namespace: "edge".to_owned(), name: "door".to_owned(), ..Site::new(assets::GARAGE) };
@@ -77,7 +77,7 @@ pub async fn an_edge_gateway_serves_a_garage_outside_of_kubernetes(bed: Arc<Bed>
     Ok(())
 }
 
-pub async fn edge_gateways_of_the_old_version_follow_their_cluster(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn edge_gateways_of_the_old_version_follow_their_cluster(bed: Arc<Bed>) -> TestResult {
     let site = crate::replace_disk::on_claims::admin(&bed).await?.site;
     let members = site.members(&bed).await?;
     let store = site.store(&members, "referred").await?;

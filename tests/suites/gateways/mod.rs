@@ -1,8 +1,8 @@
 //! Gateways in front of real Garage, with clients that go through their Service. The tests of the second tier run in the suite
 //! `replace_disk`, whose replacement then has a gateway.
 
-pub mod beside;
-pub mod edge;
+pub(crate) mod beside;
+pub(crate) mod edge;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ use crate::steps::{Admin, Result, WITHIN, eventually};
 
 const READY: &str = "GatewaysReady";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
@@ -38,7 +38,7 @@ pub fn suite() -> Suite {
 }
 
 /// Adds a Node with two volumes of a class, and returns the `metadata` of gateways that use them.
-pub async fn volumes(bed: &Bed, node: &str, class: &str) -> Result<Value> {
+pub(crate) async fn volumes(bed: &Bed, node: &str, class: &str) -> Result<Value> {
     if !bed.disks.path(node, &claims::path(class, "a")).exists() {
         claims::add_volumes_of(bed, node, class, class, [("a", 1), ("b", 1)]).await?;
     }
@@ -46,7 +46,7 @@ pub async fn volumes(bed: &Bed, node: &str, class: &str) -> Result<Value> {
 }
 
 /// Waits until `GatewaysReady` has a reason and these words, for the current spec. Returns `status.gateways`.
-pub async fn says(Admin { bed, site }: &Admin, reason: &str, words: &str) -> Result<Value> {
+pub(crate) async fn says(Admin { bed, site }: &Admin, reason: &str, words: &str) -> Result<Value> {
     let (generation, mut last) = (site.get(&bed.client).await?.metadata.generation, String::new());
     let fits = |object: &Value| {
         let found = condition(object, READY);
@@ -64,7 +64,7 @@ pub async fn says(Admin { bed, site }: &Admin, reason: &str, words: &str) -> Res
 }
 
 /// Waits until exactly so many gateways serve, and returns their identities.
-pub async fn serving(admin: &Admin, count: usize) -> Result<BTreeSet<String>> {
+pub(crate) async fn serving(admin: &Admin, count: usize) -> Result<BTreeSet<String>> {
     let record = says(admin, "Serving", &format!("{count} of {count}")).await?;
     Ok(record["nodes"]
         .as_array()
@@ -75,7 +75,7 @@ pub async fn serving(admin: &Admin, count: usize) -> Result<BTreeSet<String>> {
 }
 
 /// The roles without capacity, once the layout of a storage node has settled.
-pub async fn roles(site: &Site, storage: &Member) -> Result<BTreeSet<String>> {
+pub(crate) async fn roles(site: &Site, storage: &Member) -> Result<BTreeSet<String>> {
     eventually("the layout settles", async || {
         let history = site.admin_get(storage, "GetClusterLayoutHistory").await?;
         if history["updateTrackers"].is_null() { Ok(()) } else { Err(history.to_string().into()) }
@@ -87,7 +87,7 @@ pub async fn roles(site: &Site, storage: &Member) -> Result<BTreeSet<String>> {
 }
 
 /// Clients that read and write through a Service.
-pub struct Clients {
+pub(crate) struct Clients {
     address: SocketAddr,
     load: Load,
     _route: Balancer,
@@ -95,7 +95,7 @@ pub struct Clients {
 
 impl Clients {
     /// They begin with the first endpoint of the Service, whose first answer must already be right.
-    pub async fn start(admin: &Admin, service: &str, store: &Store) -> Result<Self> {
+    pub(crate) async fn start(admin: &Admin, service: &str, store: &Store) -> Result<Self> {
         let (route, address) = Balancer::for_clients(&admin.bed, &admin.site.namespace, service).await?;
         let of_service = Site { name: service.to_owned(), ..admin.site.clone() };
         eventually("the Service has an endpoint", async || {
@@ -109,7 +109,7 @@ impl Clients {
     }
 
     /// No request may have failed, and every object must be read back.
-    pub async fn finish(mut self) -> Result<()> {
+    pub(crate) async fn finish(mut self) -> Result<()> {
         self.load.write(1, 1_000).await?;
         let report = self.load.stop().await;
         println!("{report:?}");

@@ -12,7 +12,7 @@ const HEADERS: [(&str, &str); 3] =
     [("cache-control", "max-age=60"), ("content-type", "application/x-report"), ("x-amz-meta-author", "ada")];
 
 /// Its methods take a path, which is `BUCKET/KEY`.
-pub struct Client {
+pub(crate) struct Client {
     pub endpoint: String,
     pub id: String,
     pub secret: String,
@@ -62,12 +62,12 @@ impl Client {
         }
     }
 
-    pub async fn put(&self, path: &str, content: Bytes) -> Result<()> {
+    pub(crate) async fn put(&self, path: &str, content: Bytes) -> Result<()> {
         self.send(Method::Put, path, &[], content).await.map(drop)
     }
 
     /// Such an object has no MD5 sum.
-    pub async fn put_in_parts(&self, path: &str, content: Bytes) -> Result<()> {
+    pub(crate) async fn put_in_parts(&self, path: &str, content: Bytes) -> Result<()> {
         let begun = self.send(Method::Post, path, &[("uploads", "")], Bytes::new()).await?.text().await?;
         let id = begun.split_once("<UploadId>").unwrap().1.split_once('<').unwrap().0;
         let mut parts = String::new();
@@ -81,12 +81,12 @@ impl Client {
         self.send(Method::Post, path, &[("uploadId", id)], parts.into()).await.map(drop)
     }
 
-    pub async fn delete(&self, path: &str) -> Result<()> {
+    pub(crate) async fn delete(&self, path: &str) -> Result<()> {
         self.send(Method::Delete, path, &[], Bytes::new()).await.map(drop)
     }
 
     /// Asserts the bytes and the metadata of an object.
-    pub async fn expect(&self, path: &str, content: &Bytes) -> Result<()> {
+    pub(crate) async fn expect(&self, path: &str, content: &Bytes) -> Result<()> {
         let response = self.send(Method::Get, path, &[], Bytes::new()).await?;
         for (name, value) in HEADERS {
             assert_eq!(
@@ -99,7 +99,7 @@ impl Client {
         Ok(())
     }
 
-    pub async fn count(&self, bucket: &str) -> Result<usize> {
+    pub(crate) async fn count(&self, bucket: &str) -> Result<usize> {
         let listing = self.send(Method::Get, &format!("{bucket}/"), &[], Bytes::new()).await?;
         Ok(listing.text().await?.matches("<Key>").count())
     }

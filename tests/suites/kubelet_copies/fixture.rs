@@ -15,15 +15,15 @@ use crate::kubelet_claims::SECOND;
 use crate::steps::{Admin, Result, eventually};
 
 /// The bucket that the manual names.
-pub const BUCKET: &str = "documents";
+pub(crate) const BUCKET: &str = "documents";
 /// The exit codes of a run.
-pub const SUCCEEDED: u8 = 0;
-pub const FAILED: u8 = 1;
-pub const REFUSED: u8 = 3;
+pub(crate) const SUCCEEDED: u8 = 0;
+pub(crate) const FAILED: u8 = 1;
+pub(crate) const REFUSED: u8 = 3;
 
-pub type Variables<'v> = &'v [(&'v str, &'v str)];
+pub(crate) type Variables<'v> = &'v [(&'v str, &'v str)];
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub admin: Admin,
     pub client: Client,
     /// The example as it was filled in.
@@ -36,7 +36,7 @@ pub struct Fixture {
     directory: tempfile::TempDir,
 }
 
-pub fn example() -> Result<String> {
+pub(crate) fn example() -> Result<String> {
     let example = fs::read_to_string(workspace().join("examples/off-site-copy.yaml"))?;
     // No scheduled run may fall into the test.
     let hour = (jiff::Zoned::now().hour() + 12) % 24;
@@ -45,20 +45,20 @@ pub fn example() -> Result<String> {
 }
 
 /// The code block with this index after a heading of the manual.
-pub fn manual(heading: &str, index: usize) -> String {
+pub(crate) fn manual(heading: &str, index: usize) -> String {
     let page = fs::read_to_string(workspace().join("docs/src/off-site-copies.md")).unwrap();
     let section = page.split_once(&format!("# {heading}\n")).unwrap().1;
     section.split("```").nth(2 * index + 1).unwrap().split_once('\n').unwrap().1.to_owned()
 }
 
 /// The name of the run that wrote a log.
-pub fn run_of(log: &str) -> &str {
+pub(crate) fn run_of(log: &str) -> &str {
     log.rsplit_once("Run ").unwrap().1.split_once(' ').unwrap().0
 }
 
 impl Fixture {
     /// Starts the destination beside a running source, and fills in the example.
-    pub async fn new(bed: &Arc<Bed>) -> Result<Self> {
+    pub(crate) async fn new(bed: &Arc<Bed>) -> Result<Self> {
         let (admin, destination) = (sites::source(bed), sites::destination(bed));
         let start = async {
             sites::start(&destination, SECOND).await?;
@@ -91,7 +91,7 @@ impl Fixture {
     }
 
     /// Follows "Set up" with a file that was saved on Windows, and returns the log of the first run.
-    pub async fn set_up(&mut self) -> Result<String> {
+    pub(crate) async fn set_up(&mut self) -> Result<String> {
         fs::write(self.directory.path().join("off-site-copy.yaml"), self.manifest.replace('\n', "\r\n"))?;
         let output = self.shell(&format!("exec 2>&1\n{}", manual("Set up", 0))).await?;
         assert!(!output.contains("Warning"), "{output}");
@@ -100,7 +100,7 @@ impl Fixture {
     }
 
     /// Runs commands on the administrator's machine, which has the saved `rclone.conf`.
-    pub async fn shell(&self, commands: &str) -> Result<String> {
+    pub(crate) async fn shell(&self, commands: &str) -> Result<String> {
         let secret: Value = serde_norway::from_str(self.manifest.split_once("\n---\n").unwrap().0)?;
         let Client { endpoint, id, secret: key, .. } = &self.client;
         let site =
@@ -114,12 +114,17 @@ impl Fixture {
         Ok(self.admin.bed.shell(&format!("cd '{}' && sh -e commands", directory.display())).await?)
     }
 
-    pub async fn rclone(&self, arguments: &str) -> Result<String> {
+    pub(crate) async fn rclone(&self, arguments: &str) -> Result<String> {
         self.shell(&format!("rclone --config rclone.conf {arguments}")).await
     }
 
     /// Runs a block of a section of "Restore", after the preparation that they share.
-    pub async fn restore(&self, heading: &str, block: usize, variables: Variables<'_>) -> Result<String> {
+    pub(crate) async fn restore(
+        &self,
+        heading: &str,
+        block: usize,
+        variables: Variables<'_>,
+    ) -> Result<String> {
         let set =
             variables.iter().map(|(name, value)| format!("{name}='{}'\n", value.replace('\'', r"'\''")));
         let commands =
@@ -128,12 +133,12 @@ impl Fixture {
     }
 
     /// Every stored object of the copy but the lists of the runs, with the time when it was written.
-    pub async fn stored(&self) -> Result<String> {
+    pub(crate) async fn stored(&self) -> Result<String> {
         self.rclone("lsf -R --files-only --format pst --use-server-modtime --exclude '/runs/**' copy: >stored && sort stored").await
     }
 
     /// Creates a Job from the CronJob, with other settings and without retries.
-    pub async fn start(&self, name: &str, settings: Variables<'_>) -> Result<()> {
+    pub(crate) async fn start(&self, name: &str, settings: Variables<'_>) -> Result<()> {
         let job = self
             .admin
             .kubectl(&format!("create job {name} --from=cronjob/off-site-copy --dry-run=client -o json"))
@@ -150,7 +155,7 @@ impl Fixture {
     }
 
     /// Waits until a `kubectl get` prints something.
-    pub async fn await_value(&self, what: &str, path: &str) -> Result<String> {
+    pub(crate) async fn await_value(&self, what: &str, path: &str) -> Result<String> {
         eventually(&format!("{what} has {path}"), async || {
             let value = self.admin.kubectl(&format!("get {what} -o jsonpath={{{path}}}")).await?;
             if value.is_empty() { Err("it is empty".into()) } else { Ok(value) }
@@ -159,7 +164,7 @@ impl Fixture {
     }
 
     /// Waits for a Job, asserts its exit code and a part of its log, deletes it, and returns the log.
-    pub async fn ends(&self, name: &str, code: u8, says: &str) -> Result<String> {
+    pub(crate) async fn ends(&self, name: &str, code: u8, says: &str) -> Result<String> {
         let (job, pods) = (format!("job/{name}"), format!("pods -l job-name={name}"));
         let ended = self
             .await_value(&pods, ".items[*].status.containerStatuses[0].state.terminated.exitCode")
@@ -180,31 +185,31 @@ impl Fixture {
         Ok(log)
     }
 
-    pub async fn run(&self, settings: Variables<'_>, code: u8, says: &str) -> Result<String> {
+    pub(crate) async fn run(&self, settings: Variables<'_>, code: u8, says: &str) -> Result<String> {
         self.start("run", settings).await?;
         self.ends("run", code, says).await
     }
 
     /// All versions have the same size.
-    pub async fn put(&mut self, key: &str, version: u8) -> Result<()> {
+    pub(crate) async fn put(&mut self, key: &str, version: u8) -> Result<()> {
         let bytes = content(&format!("{key} {version}"), 4096);
         self.objects.insert(key.to_owned(), bytes.clone());
         self.client.put(&format!("{BUCKET}/{key}"), bytes).await
     }
 
-    pub async fn put_in_parts(&mut self, key: &str, version: u8) -> Result<()> {
+    pub(crate) async fn put_in_parts(&mut self, key: &str, version: u8) -> Result<()> {
         let bytes = content(&format!("{key} {version}"), 6 << 20);
         self.objects.insert(key.to_owned(), bytes.clone());
         self.client.put_in_parts(&format!("{BUCKET}/{key}"), bytes).await
     }
 
-    pub async fn delete(&mut self, key: &str) -> Result<()> {
+    pub(crate) async fn delete(&mut self, key: &str) -> Result<()> {
         self.objects.remove(key);
         self.client.delete(&format!("{BUCKET}/{key}")).await
     }
 
     /// Asserts that a bucket has exactly these objects.
-    pub async fn expect(&self, bucket: &str, objects: &BTreeMap<String, Bytes>) -> Result<()> {
+    pub(crate) async fn expect(&self, bucket: &str, objects: &BTreeMap<String, Bytes>) -> Result<()> {
         assert_eq!(self.client.count(bucket).await?, objects.len(), "in {bucket}");
         for (key, content) in objects {
             self.client.expect(&format!("{bucket}/{key}"), content).await?;
@@ -213,7 +218,7 @@ impl Fixture {
     }
 
     /// The content of an object in `current`.
-    pub async fn copy_of(&self, key: &str) -> Result<Bytes> {
+    pub(crate) async fn copy_of(&self, key: &str) -> Result<Bytes> {
         self.rclone(&format!("cat copy:current/{BUCKET}/{key} >download")).await?;
         Ok(fs::read(self.directory.path().join("download"))?.into())
     }

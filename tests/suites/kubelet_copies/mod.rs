@@ -32,7 +32,7 @@ static NODES: OnceCell<Kubelets> = OnceCell::const_new();
 /// A failed test does not put it back.
 static FIXTURE: Mutex<Option<Fixture>> = Mutex::const_new(None);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, a_site_is_copied_and_restored_as_the_manual_says),
         test!(Soak, a_mistake_in_the_setup_is_named_and_changes_nothing),
@@ -57,7 +57,7 @@ async fn hand_on(fixture: Fixture) -> TestResult {
 }
 
 /// Copies the running `site-a`, and uses each of the manual's ways to restore.
-pub async fn short_form(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn short_form(bed: Arc<Bed>) -> TestResult {
     let mut it = Fixture::new(&bed).await?;
     for key in KEYS {
         it.put(key, 1).await?;

@@ -11,18 +11,18 @@ use serde_json::{Value, json};
 use super::client::Client;
 use crate::steps::{Admin, Result, eventually};
 
-pub fn source(bed: &Arc<Bed>) -> Admin {
+pub(crate) fn source(bed: &Arc<Bed>) -> Admin {
     Admin { bed: bed.clone(), site: Site::on_claims(assets::GARAGE) }
 }
 
-pub fn destination(bed: &Arc<Bed>) -> Admin {
+pub(crate) fn destination(bed: &Arc<Bed>) -> Admin {
     let site =
         Site { namespace: "elsewhere".into(), name: "site-b".into(), ..Site::on_claims(assets::GARAGE) };
     Admin { bed: bed.clone(), site }
 }
 
 /// Starts `examples/claims.yaml` with one member, under `restricted`, on a set of volumes of `kn-1`.
-pub async fn start(admin: &Admin, volumes: &str) -> Result<()> {
+pub(crate) async fn start(admin: &Admin, volumes: &str) -> Result<()> {
     let Site { namespace, name, token, .. } = &admin.site;
     admin.kubectl(&format!("create namespace {namespace}")).await?;
     admin
@@ -52,13 +52,13 @@ async fn declare(admin: &Admin, kind: &str, name: &str, mut spec: Value) -> Resu
         .map(drop)
 }
 
-pub async fn secret(admin: &Admin, name: &str, entry: &str) -> Result<String> {
+pub(crate) async fn secret(admin: &Admin, name: &str, entry: &str) -> Result<String> {
     let encoded = admin.kubectl(&format!("get secret {name} -o jsonpath={{.data.{entry}}}")).await?;
     Ok(String::from_utf8(BASE64_STANDARD.decode(encoded)?)?)
 }
 
 /// Creates buckets, waits until every GarageKey has them, and returns a client that may write to all buckets.
-pub async fn add_buckets(admin: &Admin, buckets: &[&str]) -> Result<Client> {
+pub(crate) async fn add_buckets(admin: &Admin, buckets: &[&str]) -> Result<Client> {
     for bucket in buckets {
         declare(admin, "GarageBucket", bucket, json!({"deletionPolicy": "Delete"})).await?;
     }

@@ -22,7 +22,7 @@ async fn shell(admin: &Admin, line: &str) -> Result<String> {
     Ok(output)
 }
 
-pub async fn garage_runs_in_a_member_with_its_input_and_its_exit_code(_: Arc<Bed>) -> TestResult {
+pub(crate) async fn garage_runs_in_a_member_with_its_input_and_its_exit_code(_: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
     let admin = &scenario.admin;
     assert!(shell(admin, "holdfast garage -- status").await?.contains("HEALTHY NODES"));
@@ -42,7 +42,7 @@ pub async fn garage_runs_in_a_member_with_its_input_and_its_exit_code(_: Arc<Bed
     Ok(())
 }
 
-pub async fn logs_are_merged_and_followed_across_a_crash(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn logs_are_merged_and_followed_across_a_crash(bed: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
     let admin = &scenario.admin;
     let all = shell(admin, "holdfast logs --all --tail 2 --timestamps").await?;
@@ -84,7 +84,7 @@ pub async fn logs_are_merged_and_followed_across_a_crash(bed: Arc<Bed>) -> TestR
 /// Garage logs this once, when it starts.
 const STARTS: &str = "Loading configuration";
 
-pub async fn a_report_has_the_site_and_its_logs_and_no_secret(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_report_has_the_site_and_its_logs_and_no_secret(bed: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
     let (admin, site) = (&scenario.admin, &scenario.admin.site);
     let mut secrets = bed.secrets(site).await?;
@@ -150,7 +150,7 @@ pub async fn a_report_has_the_site_and_its_logs_and_no_secret(bed: Arc<Bed>) -> 
     Ok(())
 }
 
-pub async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<Bed>) -> TestResult {
     const KEY: &str = "it's $(lost) & gone";
     let scenario = scenario().await?;
     let admin = &scenario.admin;

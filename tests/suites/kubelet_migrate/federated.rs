@@ -28,7 +28,7 @@ s3_region = "garage"
 api_bind_addr = "[::]:3903"
 "#;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![test!(Soak, a_federated_site_is_migrated_without_a_restart_or_a_new_layout)])
 }
 

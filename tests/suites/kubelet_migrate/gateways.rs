@@ -8,7 +8,7 @@ use super::previous::{MEMBER, documents};
 use crate::steps::Result;
 
 /// The GarageCluster, the name and the Pod of each gateway.
-pub const ALL: [(&str, &str, &str); 2] =
+pub(crate) const ALL: [(&str, &str, &str); 2] =
     [("garage", "garage-gateway-0", "garage-gateway-0-0"), ("door", "door-gateway", "door-gateway-0")];
 
 fn with(mut object: Value, patch: &Value) -> Value {
@@ -20,7 +20,7 @@ fn selector(cluster: &str) -> Value {
     json!({"app.kubernetes.io/name": "garage", "app.kubernetes.io/instance": cluster, "garage.rajsingh.info/tier": "gateway"})
 }
 
-pub fn tier() -> Value {
+pub(crate) fn tier() -> Value {
     json!({"replicas": 1, "metadata": {"size": "1Gi", "storageClassName": "local"}})
 }
 
@@ -80,7 +80,7 @@ fn of_door(object: &Value) -> Value {
 }
 
 /// All objects of the gateways, from those of the site.
-pub fn objects(site: &[Value], nas: &Member) -> Result<Vec<Value>> {
+pub(crate) fn objects(site: &[Value], nas: &Member) -> Result<Vec<Value>> {
     let [_, cluster, rpc, credentials, _, config, service, headless] = site else {
         return Err("the fixture has changed".into());
     };

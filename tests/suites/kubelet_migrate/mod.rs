@@ -4,10 +4,10 @@
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
 
 mod diagnose;
-pub mod federated;
+pub(crate) mod federated;
 mod gateways;
 mod previous;
-pub mod stateful_set;
+pub(crate) mod stateful_set;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -47,7 +47,7 @@ struct Scenario {
     before: Vec<String>,
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, a_site_is_migrated_under_load_by_the_printed_steps),
         test!(Soak, a_migrated_member_is_refilled_and_the_others_keep_their_pods),

@@ -15,7 +15,7 @@ use super::gateways;
 use crate::steps::{Result, eventually};
 
 const SITE: &str = include_str!("../../fixtures/migration/site.yaml");
-pub const MEMBER: &str = include_str!("../../fixtures/migration/member.yaml");
+pub(crate) const MEMBER: &str = include_str!("../../fixtures/migration/member.yaml");
 const BUCKET: &str = include_str!("../../fixtures/migration/bucket.yaml");
 /// The start of the hash of the fixture's garage.toml.
 const CONFIG_HASH: &str = "f88252cf72130734";
@@ -33,7 +33,7 @@ const OWN_STATUS: [&str; 9] = [
     "spentRequests",
 ];
 
-pub fn documents(text: &str) -> Result<Vec<Value>> {
+pub(crate) fn documents(text: &str) -> Result<Vec<Value>> {
     Ok(serde_norway::Deserializer::from_str(text)
         .map(Value::deserialize)
         .collect::<std::result::Result<_, _>>()?)
@@ -59,7 +59,7 @@ fn strip(crd: &mut Value) {
 }
 
 /// Writes a chart that has the CRDs and a Deployment, as garage-operator's does. `keeps_crds` is its value `crds.keep`.
-pub fn chart(bed: &Bed, keeps_crds: bool) -> Result<PathBuf> {
+pub(crate) fn chart(bed: &Bed, keeps_crds: bool) -> Result<PathBuf> {
     let chart = bed.root.join("garage-operator");
     let templates = chart.join("templates");
     fs::create_dir_all(&templates)?;
@@ -82,7 +82,7 @@ pub fn chart(bed: &Bed, keeps_crds: bool) -> Result<PathBuf> {
 }
 
 /// Installs a release whose removal would delete the CRDs.
-pub async fn install(bed: &Bed) -> Result<()> {
+pub(crate) async fn install(bed: &Bed) -> Result<()> {
     let chart = chart(bed, false)?;
     let place = ["--namespace", "garage-operator-system", "--create-namespace", "--wait", "--timeout", "10m"];
     bed.helm(&[&["install", "garage-operator", chart.to_str().unwrap()], &place[..]].concat()).await?;
@@ -202,7 +202,7 @@ impl Builder<'_> {
 }
 
 /// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated and has gateways.
-pub async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store> {
+pub(crate) async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store> {
     let mut builder = Builder { bed, values: BTreeMap::new(), created: Vec::new() };
     let mut objects = documents(SITE)?;
     shorten_rpc_timeout(&mut objects, &mut builder.values);
@@ -318,7 +318,7 @@ async fn identity(bed: &Bed, site: &Site, name: &str) -> Result<(Member, String)
     Ok((member, id))
 }
 
-pub async fn node_id(site: &Site, member: &Member) -> Result<String> {
+pub(crate) async fn node_id(site: &Site, member: &Member) -> Result<String> {
     let info = site.admin_get(member, "GetNodeInfo?node=self").await?;
     let id =
         info["success"].as_object().and_then(|nodes| nodes.keys().next()).ok_or_else(|| info.to_string())?;
@@ -330,7 +330,7 @@ fn public_endpoint() -> Value {
 }
 
 /// The value of a Secret of the site.
-pub fn secret(name: &str, key: &str) -> Result<Value> {
+pub(crate) fn secret(name: &str, key: &str) -> Result<Value> {
     let found = documents(SITE)?.into_iter().find(|it| it["metadata"]["name"] == name);
     Ok(found.ok_or("no such Secret")?["data"][key].clone())
 }

@@ -24,7 +24,7 @@ use crate::steps::{Admin, Result, WITHIN, eventually};
 
 static SCENARIO: Mutex<Option<(Release, Kubelets)>> = Mutex::const_new(None);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Soak, no_member_starts_while_its_old_pod_runs),
         test!(Soak, the_move_stops_after_one_member_and_goes_back),
@@ -280,7 +280,7 @@ async fn scenario() -> Result<(Release, Kubelets)> {
 }
 
 /// The short form, which runs at the end of the suite `kubelet_migrate`.
-pub async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) -> TestResult {
     let _nodes = super::scenario().await?;
     bed.apply(&claims::manifest("kn-1", SECOND)?).await?;
     let mut release = Release::install(&bed, 1, json!({"kubernetes.io/hostname": "kn-1"})).await?;

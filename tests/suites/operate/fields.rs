@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{STEP_TIMEOUT, site};
 
 /// Changes the site's spec, and returns the warnings.
-pub async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
+pub(crate) async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
     patch_with(bed, &spec, "--dry-run=none").await
 }
 
@@ -23,7 +23,7 @@ async fn patch_with(bed: &Bed, spec: &Value, flag: &str) -> holdfast_tests::Resu
 }
 
 /// Waits until a condition has this reason for the current spec, or is gone. Returns its message.
-pub async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests::Result<String> {
+pub(crate) async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests::Result<String> {
     let site = site();
     let generation = site.get(&bed.client).await?.metadata.generation;
     site.wait(bed, &format!("{kind} with the reason {reason:?}"), STEP_TIMEOUT, |object| {
@@ -35,7 +35,7 @@ pub async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_t
     .await
 }
 
-pub async fn an_unsupported_field_gets_a_warning_and_a_condition(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_unsupported_field_gets_a_warning_and_a_condition(bed: Arc<Bed>) -> TestResult {
     site().ensure_up(&bed).await?;
     let spec = json!({"publicEndpoint": {"type": "NodePort"}});
     // The API server skips this webhook if it responds late.
@@ -73,11 +73,11 @@ fn service_monitor_crd() -> Value {
     })
 }
 
-pub async fn get(bed: &Bed, path: &str) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+pub(crate) async fn get(bed: &Bed, path: &str) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
     Ok(serde_json::from_str(&bed.kubectl(&["get", "--raw", path]).await?)?)
 }
 
-pub async fn a_service_monitor_follows_the_spec_once_its_crd_exists(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_service_monitor_follows_the_spec_once_its_crd_exists(bed: Arc<Bed>) -> TestResult {
     const MONITORS: &str = "/apis/monitoring.coreos.com/v1/namespaces/objects/servicemonitors";
     const KIND: &str = "MonitoringReady";
     let asked = bed.asked_since(0)?.used;

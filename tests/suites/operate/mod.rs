@@ -30,7 +30,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const CRD: &str = "garageclusters.garage.rajsingh.info";
 const NODE: &str = "kn-3";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![

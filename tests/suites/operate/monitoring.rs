@@ -29,7 +29,9 @@ const OBJECTS: u32 = 9;
 const OBJECT_SIZE: u32 = 40_000;
 const QUOTA: u32 = 10;
 
-pub async fn the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site(
+    bed: Arc<Bed>,
+) -> TestResult {
     let site = site();
     let members = site.members(&bed).await?;
     Load::new(site.store(&members, BUCKET).await?.into()).write(OBJECTS.into(), OBJECT_SIZE as usize).await?;

@@ -30,7 +30,7 @@ const READS: [&str; 6] = [
 const SEED: u64 = 5;
 
 /// Tables of all nodes come first, then blocks, and no node's blocks are scanned twice.
-pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     let ids = fixture.ids().await?;
     let proxies = proxies(&fixture).await?;
@@ -65,7 +65,7 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
 
 /// A sample of the simulation's faults on real Garage. Each call that a proof reads from fails once before and once after Garage
 /// processes it, and so do launches of both kinds.
-pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was_processed(
+pub(crate) async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was_processed(
     bed: Arc<Bed>,
 ) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
@@ -135,7 +135,7 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
 }
 
 /// Garage gains at most one extra scan for each kill.
-pub async fn a_proof_whose_leader_is_killed_in_every_stage_ends_true(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_proof_whose_leader_is_killed_in_every_stage_ends_true(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take_exclusive(&bed).await?;
     let before = fixture.launches()?;
     fixture.request("killed-leaders").await?;

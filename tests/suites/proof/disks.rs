@@ -17,7 +17,9 @@ const DATA: &str = "/data/data";
 const ASIDE: &str = "/data/aside";
 
 /// Real Garage says "healthy" all the time, and acknowledges every write.
-pub async fn full_data_and_metadata_disks_are_named_and_fixed_before_it_is_true(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn full_data_and_metadata_disks_are_named_and_fixed_before_it_is_true(
+    bed: Arc<Bed>,
+) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     fixture.prove("before-the-disks-fill").await?;
     let members = fixture.site.members(&bed).await?;
@@ -63,7 +65,7 @@ pub async fn full_data_and_metadata_disks_are_named_and_fixed_before_it_is_true(
 }
 
 /// What is written meanwhile lies beneath the mount point, and no health, queue or error shows it.
-pub async fn a_data_disk_unmounted_under_garage_voids_the_proof_and_the_next_one_repairs_it(
+pub(crate) async fn a_data_disk_unmounted_under_garage_voids_the_proof_and_the_next_one_repairs_it(
     bed: Arc<Bed>,
 ) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
@@ -90,7 +92,7 @@ pub async fn a_data_disk_unmounted_under_garage_voids_the_proof_and_the_next_one
 }
 
 /// A block that is missing on every replica. The list of errors empties on a retry while it still is.
-pub async fn a_block_that_is_nowhere_gives_block_errors_until_it_is_back(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_block_that_is_nowhere_gives_block_errors_until_it_is_back(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     fixture.prove("before-the-loss").await?;
     let data = fixture.site.pools[0].data();
@@ -127,7 +129,9 @@ pub async fn a_block_that_is_nowhere_gives_block_errors_until_it_is_back(bed: Ar
 
 /// A refill after the loss of only the metadata. The blocks are kept, because no blocks repair runs before their references are
 /// restored.
-pub async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(
+    bed: Arc<Bed>,
+) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     fixture.prove("before-the-metadata-is-lost").await?;
     let node = fixture.site.nodes()[0].clone();
@@ -168,7 +172,7 @@ pub async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(be
 }
 
 /// Garage creates an empty database where it finds none, and keeps its identity and its block files.
-pub async fn a_site_whose_databases_are_gone_keeps_its_blocks_until_they_are_back(
+pub(crate) async fn a_site_whose_databases_are_gone_keeps_its_blocks_until_they_are_back(
     bed: Arc<Bed>,
 ) -> TestResult {
     let fixture = Fixture::take(&bed).await?;

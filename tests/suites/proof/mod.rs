@@ -31,13 +31,13 @@ use nodes::{
 use real_times::a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage;
 
 /// The proof with production waits, which takes half an hour.
-pub fn with_production_waits() -> Suite {
+pub(crate) fn with_production_waits() -> Suite {
     let options = bed::Options { real_times: true, ..bed::Options::default() };
     let test = test!(Soak, a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage);
     Suite::sequence(options, vec![test])
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options::default(),
         sites::AT_ONCE,

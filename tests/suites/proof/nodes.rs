@@ -14,7 +14,7 @@ use super::sites::{Fixture, MINUTE, STEP_TIMEOUT, verification};
 
 /// A node goes down in its own tables turn, while its peers have theirs, and comes back without
 /// the items of the meantime but with their blocks, which a blocks repair would delete.
-pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and_it_is_finished_later(
+pub(crate) async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and_it_is_finished_later(
     bed: Arc<Bed>,
 ) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
@@ -64,7 +64,7 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
 }
 
 /// The third node reaches both and reports a healthy cluster.
-pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     let members = fixture.site.members(&bed).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, true)?;
@@ -97,7 +97,9 @@ pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>
 }
 
 /// The node whose turn it is restarts, once in each stage of one proof.
-pub async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(
+    bed: Arc<Bed>,
+) -> TestResult {
     const RESTARTS: usize = 4;
     let fixture = Fixture::take(&bed).await?;
     let ids = fixture.ids().await?;

@@ -17,7 +17,7 @@ const WITHIN: Duration = Duration::from_secs(2400);
 /// Longer than the ten minutes in which Garage itself compares its tables once.
 const IDLE: Duration = Duration::from_secs(620);
 
-pub async fn a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage(
+pub(crate) async fn a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
     sites::install(&bed).await?;

@@ -24,13 +24,13 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// How many sites are in use at once. A proof mostly waits.
-pub const AT_ONCE: usize = 2;
-pub const MINUTE: Duration = Duration::from_secs(60);
+pub(crate) const AT_ONCE: usize = 2;
+pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 /// The timeout for a change that takes a few reconciles.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(480);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(480);
 /// The timeout of a proof that has something to repair, with short waits on a busy machine.
-pub const PROOF: Duration = Duration::from_secs(700);
-pub const REPLICATED: &str = "FullyReplicated";
+pub(crate) const PROOF: Duration = Duration::from_secs(700);
+pub(crate) const REPLICATED: &str = "FullyReplicated";
 
 const MIB: u64 = 1 << 20;
 const OBJECT: usize = 40_000;
@@ -42,7 +42,7 @@ static INSTALLED: OnceCell<()> = OnceCell::const_new();
 static OPERATOR: RwLock<()> = RwLock::const_new(());
 
 /// A site with some objects, reserved for one test.
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub bed: Arc<Bed>,
     pub site: Site,
     pub load: Load,
@@ -51,12 +51,12 @@ pub struct Fixture {
 
 impl Fixture {
     /// Borrows an intact site.
-    pub async fn take(bed: &Arc<Bed>) -> Result<Self, Error> {
+    pub(crate) async fn take(bed: &Arc<Bed>) -> Result<Self, Error> {
         Self::taken(bed, Box::new(OPERATOR.read().await)).await
     }
 
     /// The same, while no other test runs.
-    pub async fn take_exclusive(bed: &Arc<Bed>) -> Result<Self, Error> {
+    pub(crate) async fn take_exclusive(bed: &Arc<Bed>) -> Result<Self, Error> {
         Self::taken(bed, Box::new(OPERATOR.write().await)).await
     }
 
@@ -71,12 +71,12 @@ impl Fixture {
     }
 
     /// Returns the site for the next test.
-    pub fn give_back(self) {
+    pub(crate) fn give_back(self) {
         FREE.lock().unwrap_or_else(PoisonError::into_inner).push((self.site, self.load));
     }
 
     /// Requests a proof and waits until it is acknowledged, so that later observations belong to it.
-    pub async fn request(&self, token: &str) -> Result<(), Error> {
+    pub(crate) async fn request(&self, token: &str) -> Result<(), Error> {
         self.site.annotate(&self.bed, VERIFY, Some(token)).await?;
         self.site
             .wait(&self.bed, "the request taken up", STEP_TIMEOUT, |object| {
@@ -87,25 +87,25 @@ impl Fixture {
     }
 
     /// Waits until the proof for a token reports True, and verifies that independently.
-    pub async fn proven(&self, token: &str) -> Result<(), Error> {
+    pub(crate) async fn proven(&self, token: &str) -> Result<(), Error> {
         self.site.wait(&self.bed, "FullyReplicated=True", PROOF, |object| answered(object, token)).await?;
         self.whole().await?;
         self.nothing_was_deleted()
     }
 
-    pub async fn prove(&self, token: &str) -> Result<(), Error> {
+    pub(crate) async fn prove(&self, token: &str) -> Result<(), Error> {
         self.request(token).await?;
         self.proven(token).await
     }
 
     /// Waits for a reason of `FullyReplicated`.
-    pub async fn reason(&self, reason: &str) -> Result<String, Error> {
+    pub(crate) async fn reason(&self, reason: &str) -> Result<String, Error> {
         let reported = self.site.wait_reason(&self.bed, REPLICATED, reason, STEP_TIMEOUT).await?;
         Ok(reported["message"].as_str().unwrap_or_default().to_owned())
     }
 
     /// Waits for a reason whose message has a text.
-    pub async fn reason_with(&self, reason: &str, words: &[&str]) -> Result<(), Error> {
+    pub(crate) async fn reason_with(&self, reason: &str, words: &[&str]) -> Result<(), Error> {
         self.site
             .wait(&self.bed, &format!("{reason} with {words:?}"), STEP_TIMEOUT, |object| {
                 let reported = condition(object, REPLICATED);
@@ -117,7 +117,7 @@ impl Fixture {
     }
 
     /// Waits until the proof is in a stage and has launched what belongs to it; the node whose turn it is.
-    pub async fn stage(&self, stage: &str) -> Result<String, Error> {
+    pub(crate) async fn stage(&self, stage: &str) -> Result<String, Error> {
         let check = |object: &Value| {
             let verification = verification(object);
             let evidence = &verification["evidence"];
@@ -132,12 +132,12 @@ impl Fixture {
         self.site.wait(&self.bed, &format!("stage {stage}"), PROOF, check).await
     }
 
-    pub async fn verification(&self) -> Result<Value, Error> {
+    pub(crate) async fn verification(&self) -> Result<Value, Error> {
         Ok(verification(&self.site.get(&self.bed.client).await?.data).clone())
     }
 
     /// Identities and their Nodes, in the order of turns.
-    pub async fn ids(&self) -> Result<BTreeMap<String, String>, Error> {
+    pub(crate) async fn ids(&self) -> Result<BTreeMap<String, String>, Error> {
         let mut ids = BTreeMap::new();
         for node in self.site.nodes() {
             ids.insert(self.site.identity(&self.bed, &node).await?, node);
@@ -146,37 +146,37 @@ impl Fixture {
     }
 
     /// The member of an identity.
-    pub async fn member(&self, id: &str) -> Result<Member, Error> {
+    pub(crate) async fn member(&self, id: &str) -> Result<Member, Error> {
         let node = self.ids().await?.remove(id);
         let node = node.ok_or_else(|| Error::other(format!("nobody here is {id}")))?;
         self.site.member(&self.bed, &node).await
     }
 
     /// The load goes through these members from now on.
-    pub fn write_through<'a>(&self, members: impl IntoIterator<Item = &'a Member>) {
+    pub(crate) fn write_through<'a>(&self, members: impl IntoIterator<Item = &'a Member>) {
         let endpoints: Vec<_> = members.into_iter().map(Member::s3).collect();
         self.load.store().set_endpoints(&endpoints);
     }
 
-    pub async fn write(&self, objects: u64) -> Result<(), Error> {
+    pub(crate) async fn write(&self, objects: u64) -> Result<(), Error> {
         self.load.write(objects, OBJECT).await
     }
 
     /// The blocks on a Node's disk, by name.
-    pub fn blocks(&self, node: &str) -> Result<BTreeSet<String>, Error> {
+    pub(crate) fn blocks(&self, node: &str) -> Result<BTreeSet<String>, Error> {
         let blocks = self.bed.disks.blocks(node, &self.site.pools[0].data())?;
         Ok(blocks.iter().map(|path| name_of(path)).collect())
     }
 
     /// How many block files are not empty. Before 2.3.0, Garage treats a write that left an empty file as successful.
-    pub fn filled_blocks(&self, node: &str) -> Result<usize, Error> {
+    pub(crate) fn filled_blocks(&self, node: &str) -> Result<usize, Error> {
         let blocks = self.bed.disks.blocks(node, &self.site.pools[0].data())?;
         let is_filled = |path: &&PathBuf| std::fs::metadata(path).is_ok_and(|file| file.len() > 0);
         Ok(blocks.iter().filter(is_filled).count())
     }
 
     /// Every block and every item is on every node, and every object comes back as it was written.
-    pub async fn whole(&self) -> Result<(), Error> {
+    pub(crate) async fn whole(&self) -> Result<(), Error> {
         let members = self.site.members(&self.bed).await?;
         let mut blocks = BTreeMap::new();
         let mut items = BTreeMap::new();
@@ -202,7 +202,7 @@ impl Fixture {
     }
 
     /// A node that misses items is never made to delete a block by our repair.
-    pub fn nothing_was_deleted(&self) -> Result<(), Error> {
+    pub(crate) fn nothing_was_deleted(&self) -> Result<(), Error> {
         match self.site.deleted_block(&self.bed)? {
             Some(line) => Err(Error::other(line)),
             None => Ok(()),
@@ -210,18 +210,18 @@ impl Fixture {
     }
 
     /// The repairs that Garage began on this site until now.
-    pub fn launches(&self) -> Result<Launches, Error> {
+    pub(crate) fn launches(&self) -> Result<Launches, Error> {
         self.site.launches(&self.bed)
     }
 
     /// The repairs that Garage began since then.
-    pub fn launches_since(&self, then: Launches) -> Result<Launches, Error> {
+    pub(crate) fn launches_since(&self, then: Launches) -> Result<Launches, Error> {
         let now = self.launches()?;
         Ok(Launches { tables: now.tables - then.tables, blocks: now.blocks - then.blocks })
     }
 
     /// Follows the site's conditions and phases.
-    pub fn trail(&self) -> Trail {
+    pub(crate) fn trail(&self) -> Trail {
         let of_this = watcher::Config::default().fields(&format!("metadata.name={}", self.site.name));
         let mut events = watcher(self.site.api(self.bed.client.clone()), of_this).applied_objects().boxed();
         let seen: Arc<Mutex<Vec<Seen>>> = Arc::default();
@@ -244,14 +244,14 @@ struct Seen {
 }
 
 /// The observed history of a proof.
-pub struct Trail {
+pub(crate) struct Trail {
     seen: Arc<Mutex<Vec<Seen>>>,
     task: JoinHandle<()>,
 }
 
 impl Trail {
     /// Asserts that the condition was never True.
-    pub fn never_true(&self) -> Result<(), Error> {
+    pub(crate) fn never_true(&self) -> Result<(), Error> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         match seen.iter().find(|seen| seen.condition["status"] == "True") {
             Some(seen) => Err(Error::other(format!("it was True: {}", seen.condition))),
@@ -261,7 +261,7 @@ impl Trail {
     }
 
     /// The phases in their order.
-    pub fn phases(&self) -> Vec<String> {
+    pub(crate) fn phases(&self) -> Vec<String> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let mut phases: Vec<String> = seen.iter().map(|seen| seen.phase.clone()).collect();
         phases.dedup();
@@ -275,12 +275,12 @@ impl Drop for Trail {
     }
 }
 
-pub fn verification(object: &Value) -> &Value {
+pub(crate) fn verification(object: &Value) -> &Value {
     &object["status"]["redundancy"]["verification"]
 }
 
 /// Installs the operator on its own Nodes, so that faults of storage Nodes do not affect it.
-pub async fn install(bed: &Arc<Bed>) -> Result<(), Error> {
+pub(crate) async fn install(bed: &Arc<Bed>) -> Result<(), Error> {
     INSTALLED
         .get_or_try_init(|| async {
             for node in ["infra-1", "infra-2"] {
@@ -299,7 +299,7 @@ fn garage() -> Result<String, Error> {
 }
 
 /// A site that was not there before, with disks that are quick to fill.
-pub fn next(garage: &str) -> Site {
+pub(crate) fn next(garage: &str) -> Site {
     let number = MADE.fetch_add(1, Ordering::Relaxed);
     let mut site = Site::new(garage);
     (site.namespace, site.name) = (format!("objects-{number}"), format!("site-{number}"));
@@ -315,7 +315,7 @@ pub fn next(garage: &str) -> Site {
 }
 
 /// Brings a site up and writes some objects.
-pub async fn made(bed: &Arc<Bed>, site: Site) -> Result<(Site, Load), Error> {
+pub(crate) async fn made(bed: &Arc<Bed>, site: Site) -> Result<(Site, Load), Error> {
     // A member may see the others later than the operator does, and for a moment a new one refuses requests.
     if site.bring_up(bed).await.is_err() {
         site.wait_up_within(bed, MINUTE).await?;

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 const MEMBER: &str = "site-a-storage-0";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

@@ -38,7 +38,7 @@ impl Admin {
     }
 }
 
-pub async fn a_pod_passes_restricted_with_the_profile_of_its_container(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_pod_passes_restricted_with_the_profile_of_its_container(bed: Arc<Bed>) -> TestResult {
     up(&bed).await?;
     let example = holdfast_tests::bed::tools::workspace().join("examples/claims.yaml");
     // Without a user, as where the cluster assigns one. No volume has the class, so no Garage starts.
@@ -65,7 +65,7 @@ pub async fn a_pod_passes_restricted_with_the_profile_of_its_container(bed: Arc<
     Ok(())
 }
 
-pub async fn a_client_certificate_of_version_1_is_accepted(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_client_certificate_of_version_1_is_accepted(bed: Arc<Bed>) -> TestResult {
     let admin = up(&bed).await?;
     let (plane, folder) = (&bed.control_plane, bed.root.display());
     let authority = format!(
@@ -96,7 +96,7 @@ pub async fn a_client_certificate_of_version_1_is_accepted(bed: Arc<Bed>) -> Tes
     Ok(())
 }
 
-pub async fn the_administrator_of_a_namespace_can_use_the_plugin(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_administrator_of_a_namespace_can_use_the_plugin(bed: Arc<Bed>) -> TestResult {
     let admin = up(&bed).await?;
     bed.reinstall(&["userRoles.enabled=true"]).await?;
     let may_create_keys =
@@ -121,7 +121,7 @@ pub async fn the_administrator_of_a_namespace_can_use_the_plugin(bed: Arc<Bed>) 
     eventually("the plan is shown", async || admin.run(command, 0).await).await.map(drop)
 }
 
-pub async fn a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_member(
+pub(crate) async fn a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_member(
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = up(&bed).await?;
@@ -143,7 +143,7 @@ pub async fn a_replacement_tries_its_pod_claims_and_image_before_it_stops_the_me
     admin.kubectl("delete resourcequota strict").await.map(drop)
 }
 
-pub async fn a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_policy_adds(
+pub(crate) async fn a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_policy_adds(
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = crowded(&bed).await?;
@@ -172,7 +172,7 @@ pub async fn a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_po
         .map(drop)
 }
 
-pub async fn evictions_wait_for_the_proof_of_a_replacement(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn evictions_wait_for_the_proof_of_a_replacement(bed: Arc<Bed>) -> TestResult {
     let admin = without_a_budget(&bed).await?;
     let run = admin.start("replace-disk kn-2 --pause --yes")?;
     eventually("the replacement has begun", async || {
@@ -198,7 +198,7 @@ pub async fn evictions_wait_for_the_proof_of_a_replacement(bed: Arc<Bed>) -> Tes
 }
 
 /// It leaves the member on `kn-2` held.
-pub async fn a_hold_stops_its_member_only_behind_a_closed_budget(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_hold_stops_its_member_only_behind_a_closed_budget(bed: Arc<Bed>) -> TestResult {
     let admin = without_a_budget(&bed).await?;
     let (pods, member) = (admin.pods().await?, admin.site.member(&bed, "kn-2").await?);
     admin.site.admin_post(&member, "CreateMetadataSnapshot?node=self", Value::Null).await?;
@@ -214,7 +214,7 @@ pub async fn a_hold_stops_its_member_only_behind_a_closed_budget(bed: Arc<Bed>) 
 }
 
 /// The script in another image runs here, and the operator's image in the suite on real kubelets.
-pub async fn a_sidecar_does_not_keep_a_restore_from_ending(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_sidecar_does_not_keep_a_restore_from_ending(bed: Arc<Bed>) -> TestResult {
     let admin =
         Admin { site: holdfast_tests::site::Site::on_claims(holdfast_tests::bed::assets::GARAGE), bed };
     policies::mutate(&admin.bed, &admin.site.namespace, SHELL).await?;

@@ -9,19 +9,19 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
 /// The clients always write the same content: one block, which a new disk gets immediately.
-pub const BLOCKS: usize = 1;
+pub(crate) const BLOCKS: usize = 1;
 const OBJECT: usize = 20_000;
 /// Enough keys that none is overwritten while it is read.
 const KEYS: usize = 256;
 
 /// Dropping it stops the clients.
-pub struct Clients {
+pub(crate) struct Clients {
     took: Arc<Mutex<Vec<Duration>>>,
     _asking: JoinSet<()>,
 }
 
 /// The clients' latencies.
-pub struct Latency {
+pub(crate) struct Latency {
     pub median: Duration,
     /// The 99th percentile.
     pub p99: Duration,
@@ -29,7 +29,7 @@ pub struct Latency {
 
 impl Clients {
     /// A late response delays no other request. Otherwise a slow site would get fewer requests, which would hide its latency.
-    pub fn begin(store: &Arc<Store>, requests_a_second: u32) -> Self {
+    pub(crate) fn begin(store: &Arc<Store>, requests_a_second: u32) -> Self {
         let took: Arc<Mutex<Vec<Duration>>> = Arc::default();
         let (store, kept) = (store.clone(), took.clone());
         let mut asking = JoinSet::new();
@@ -53,12 +53,12 @@ impl Clients {
         Self { took, _asking: asking }
     }
 
-    pub fn forget(&self) {
+    pub(crate) fn forget(&self) {
         self.took.lock().unwrap().clear();
     }
 
     /// The latencies since the start or the last reset.
-    pub fn latency(&self) -> Latency {
+    pub(crate) fn latency(&self) -> Latency {
         let mut took = self.took.lock().unwrap().clone();
         took.sort_unstable();
         let percentile = |share: usize| *took.get(took.len() * share / 100).expect("no client had an answer");

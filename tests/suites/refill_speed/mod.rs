@@ -37,7 +37,7 @@ const BEFORE: Duration = Duration::from_secs(30);
 /// How often the new disks are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
     Suite::sequence(options, vec![test!(Bench, a_disk_is_replaced_and_filled_again)])
 }

@@ -1,6 +1,6 @@
 //! Disk replacements on the simulated kubelet: interrupted, cancelled, mistyped, and for each kind of member.
 
-pub mod on_claims;
+pub(crate) mod on_claims;
 mod pool;
 
 use crate::gateways::beside::gateways_scale_lose_a_disk_and_fall_behind_without_a_wrong_answer;
@@ -23,7 +23,7 @@ use pool::{
 
 const OBJECTS: usize = 20;
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![

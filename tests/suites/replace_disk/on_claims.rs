@@ -17,7 +17,7 @@ use crate::steps::{Admin, Result, WITHIN, eventually};
 const CONDITION: &str = "DiskReplaced";
 const REQUEST: &str = "replace-disk-request";
 
-pub async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
+pub(crate) async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
     Admin::with_site_up(bed, site).await
@@ -27,7 +27,7 @@ async fn annotations(admin: &Admin) -> Result<String> {
     admin.kubectl("get garagecluster site-a -o jsonpath={.metadata.annotations}").await
 }
 
-pub async fn a_mistake_is_refused_before_anything_is_changed(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_mistake_is_refused_before_anything_is_changed(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (member, before) = (admin.member_on("kn-2").await?, annotations(&admin).await?);
     for (flags, code, words) in [
@@ -81,7 +81,7 @@ async fn an_earlier_replacement_stays_paused(admin: &Admin, member: &str, identi
     .await
 }
 
-pub async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step(
+pub(crate) async fn a_replacement_from_git_ends_although_the_operator_is_killed_at_each_step(
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = admin(&bed).await?;
@@ -163,7 +163,9 @@ async fn stop(admin: &Admin, member: &str) -> Result<()> {
     Ok(admin.site.wait(&admin.bed, "the member has stopped", WITHIN, has_stopped).await?)
 }
 
-pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(
+    bed: Arc<Bed>,
+) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, member) = (&admin.site, admin.member_on("kn-3").await?);
     let (identity, load) = (site.identity(&bed, &member).await?, write(&admin, "cancelled", 41_000).await?);
@@ -228,7 +230,9 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     admin.read_back_from_members(&load).await
 }
 
-pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(
+    bed: Arc<Bed>,
+) -> TestResult {
     let admin = admin(&bed).await?;
     let (member, load) = (admin.member_on("kn-1").await?, write(&admin, "pruned", 42_000).await?);
     // The manifest that is applied again has no gateway, so the role of one from an earlier test would block the replacement (E7).

@@ -19,7 +19,7 @@ async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
     Admin::with_site_up(bed, site).await
 }
 
-pub async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (site, pool) = (&admin.site, &admin.site.pools[0]);
     let (identity, load) = (site.identity(&bed, "kn-12").await?, write(&admin, "swapped", 40_000).await?);
@@ -69,7 +69,7 @@ pub async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed: Arc<B
     admin.read_back_from_members(&load).await
 }
 
-pub async fn a_pool_member_whose_node_is_gone_moves_to_another(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn a_pool_member_whose_node_is_gone_moves_to_another(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
     let (pool, load) = (&admin.site.pools[0], write(&admin, "moved", 41_000).await?);
     bed.agent("kn-13")?.power_off().await;

@@ -61,7 +61,7 @@ impl Fixture {
     }
 
     /// Follows the drill of the manual, but with the original's RPC secret, so that only the check keeps the sites apart.
-    pub async fn rehearse_a_restore(&self) -> Result<()> {
+    pub(crate) async fn rehearse_a_restore(&self) -> Result<()> {
         let (bed, site) = (&self.admin.bed, &self.admin.site);
         let mut volumes = Vec::new();
         for (index, node) in self.nodes.iter().enumerate() {
@@ -113,7 +113,7 @@ impl Fixture {
     }
 
     /// The copy for the drill has the identity that the lost member had before its replacement.
-    pub async fn refuse_the_replaced_disk(&self) -> Result<()> {
+    pub(crate) async fn refuse_the_replaced_disk(&self) -> Result<()> {
         let (node, both) = (&self.nodes[LOST], ["metadata", "data"]);
         self.admin.bed.agent(node)?.power_off().await;
         self.duplicate(node, ASIDE)?;
@@ -126,7 +126,7 @@ impl Fixture {
     }
 
     /// Kubernetes is new, and every metadata volume is empty. The site comes back when it gets the old ones.
-    pub async fn refuse_blocks_without_metadata(&self) -> Result<()> {
+    pub(crate) async fn refuse_blocks_without_metadata(&self) -> Result<()> {
         let (bed, metadata) = (&self.admin.bed, claims::path(FIRST, "metadata"));
         self.lose_kubernetes().await?;
         for node in &self.nodes {

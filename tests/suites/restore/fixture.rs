@@ -17,16 +17,16 @@ use tokio::sync::Mutex;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
 /// The index of the member that is removed. It is not the last, so the manifests still describe it.
-pub const REMOVED: usize = 0;
+pub(crate) const REMOVED: usize = 0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Group,
     Written,
     Pool,
 }
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub admin: Admin,
     pub kind: Kind,
     /// The Node of each member.
@@ -42,7 +42,7 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    pub async fn begin(bed: Arc<Bed>, namespace: &str, kind: Kind, members: usize) -> Result<Self> {
+    pub(crate) async fn begin(bed: Arc<Bed>, namespace: &str, kind: Kind, members: usize) -> Result<Self> {
         static INSTALLING: Mutex<()> = Mutex::const_new(());
         let installing = INSTALLING.lock().await;
         bed.ensure_operator().await?;
@@ -92,7 +92,7 @@ impl Fixture {
     }
 
     /// The member as the plugin names it.
-    pub fn member(&self, index: usize) -> String {
+    pub(crate) fn member(&self, index: usize) -> String {
         match self.kind {
             Kind::Group => self.admin.site.garage_node(index),
             Kind::Written => format!("disk-{index}"),
@@ -100,13 +100,13 @@ impl Fixture {
         }
     }
 
-    pub async fn identity(&self, index: usize) -> Result<String> {
+    pub(crate) async fn identity(&self, index: usize) -> Result<String> {
         let member = self.member(index);
         Ok(self.admin.site.identity(&self.admin.bed, member.rsplit('/').next().unwrap()).await?)
     }
 
     /// The StorageClass and the volumes of a member, reserved for its claims.
-    pub async fn offer_volumes(&self, index: usize) -> Result<()> {
+    pub(crate) async fn offer_volumes(&self, index: usize) -> Result<()> {
         let manifest = claims::manifest(&self.nodes[index], claims::FIRST)?;
         let mut objects: Vec<Value> =
             manifest.split("\n---\n").map(|it| serde_norway::from_str(it).unwrap()).collect();
@@ -120,7 +120,7 @@ impl Fixture {
     }
 
     /// Writes the directory `site`, as it would be in Git.
-    pub fn write_manifests(&self) -> Result<()> {
+    pub(crate) fn write_manifests(&self) -> Result<()> {
         let mut site = self.admin.site.clone();
         let namespace = site.namespace.clone();
         let volume = |size: &str| json!({"size": size, "storageClassName": claims::CLASS, "dataSourceRef": self.source});
@@ -150,7 +150,7 @@ impl Fixture {
     }
 
     /// Runs the shell commands of the block with this index in a section of the page.
-    pub async fn follow(&self, heading: &str, block: usize) -> Result<()> {
+    pub(crate) async fn follow(&self, heading: &str, block: usize) -> Result<()> {
         let page = std::fs::read_to_string(workspace().join("docs/src/backup.md"))?;
         let section =
             page.split("\n## ").find(|it| it.starts_with(heading)).ok_or("the page lacks the section")?;
@@ -186,7 +186,7 @@ impl Fixture {
         Ok(vec![bucket, entry("AWS_ACCESS_KEY_ID")?, entry("AWS_SECRET_ACCESS_KEY")?])
     }
 
-    pub async fn serving(&self) -> Result<Vec<Member>> {
+    pub(crate) async fn serving(&self) -> Result<Vec<Member>> {
         eventually("a member serves", async || {
             let mut members = self.admin.site.serving_members(&self.admin.bed).await?;
             members.retain(|member| self.admin.bed.agent(&member.node).is_ok_and(|agent| agent.is_online()));
@@ -196,7 +196,7 @@ impl Fixture {
     }
 
     /// Waits until the ledger has the bucket, the key and so many statements about members.
-    pub async fn await_ledger(&self, statements: usize) -> Result<()> {
+    pub(crate) async fn await_ledger(&self, statements: usize) -> Result<()> {
         eventually("the ledger is complete", async || {
             let tokens =
                 self.admin.site.admin_get(&self.serving().await?[0], "ListAdminTokens").await?.to_string();
@@ -209,7 +209,7 @@ impl Fixture {
         .await
     }
 
-    pub async fn remove_a_dead_member(&mut self) -> Result<()> {
+    pub(crate) async fn remove_a_dead_member(&mut self) -> Result<()> {
         let (admin, node) = (&self.admin, &self.nodes[REMOVED]);
         let identity = self.identity(REMOVED).await?;
         admin.bed.agent(node)?.power_off().await;
@@ -224,7 +224,7 @@ impl Fixture {
     }
 
     /// The bucket and the key are ready and unchanged, no other exists, and clients can read and write.
-    pub async fn check_access(&self) -> Result<()> {
+    pub(crate) async fn check_access(&self) -> Result<()> {
         let (before, load) = self.access.as_ref().unwrap();
         eventually("the bucket and the key are ready", async || {
             self.admin.kubectl("wait garagebuckets,garagekeys --all --for=condition=Ready --timeout=1m").await
@@ -244,7 +244,7 @@ impl Fixture {
     }
 
     /// The same identities have the roles, the removed one has met nobody and is stopped, and every generated object has an owner.
-    pub async fn check_members(&self) -> Result<()> {
+    pub(crate) async fn check_members(&self) -> Result<()> {
         let Admin { bed, site } = &self.admin;
         let members = eventually("only the members with a role run", async || {
             let members = site.members(bed).await?;
@@ -271,7 +271,7 @@ impl Fixture {
         .await
     }
 
-    pub async fn end(self) -> Result<()> {
+    pub(crate) async fn end(self) -> Result<()> {
         self.follow("Check the site", 1).await?;
         self.check_access().await?;
         self.admin.kubectl("delete garageclusters,garagenodes --all --wait=false").await.map(drop)

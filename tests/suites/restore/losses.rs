@@ -7,11 +7,11 @@ use super::fixture::{Fixture, Kind, REMOVED};
 use crate::steps::{Result, WITHIN, eventually};
 
 /// The index of the member that is lost. It is always the same, so the others keep every object without a proof in between.
-pub const LOST: usize = 1;
+pub(crate) const LOST: usize = 1;
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Disaster {
+pub(crate) enum Disaster {
     /// The GarageCluster, the bucket and the key are deleted together.
     Prune,
     /// The GarageCluster is deleted with `--cascade=orphan`.
@@ -23,7 +23,7 @@ pub enum Disaster {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
+pub(crate) enum Loss {
     /// Its machine is off.
     Dead,
     /// It starts on empty disks.
@@ -31,7 +31,7 @@ pub enum Loss {
 }
 
 impl Fixture {
-    pub async fn survive(&mut self, disaster: Disaster, loss: Option<Loss>) -> Result<()> {
+    pub(crate) async fn survive(&mut self, disaster: Disaster, loss: Option<Loss>) -> Result<()> {
         println!("{:?}: {disaster:?} with {loss:?}", self.kind);
         let old = self.identity(LOST).await?;
         match disaster {
@@ -93,7 +93,7 @@ impl Fixture {
     }
 
     /// Leaves nothing of the site but its disks.
-    pub async fn lose_kubernetes(&self) -> Result<()> {
+    pub(crate) async fn lose_kubernetes(&self) -> Result<()> {
         let admin = &self.admin;
         self.follow("What to keep", 0).await?;
         admin.kubectl(&format!("delete namespace {} --timeout=10m", admin.site.namespace)).await?;
@@ -244,7 +244,7 @@ impl Fixture {
     }
 
     /// The test is the populator: it offers the old disks once each claim asks for the backup.
-    pub async fn start_from_volume_backups(&mut self) -> Result<()> {
+    pub(crate) async fn start_from_volume_backups(&mut self) -> Result<()> {
         println!("{:?}: volume backups", self.kind);
         self.lose_kubernetes().await?;
         self.source =

@@ -13,7 +13,7 @@ use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use losses::{Disaster, Loss};
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options { long_tests: true, ..bed::Options::default() },
         3,

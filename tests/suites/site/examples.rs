@@ -23,7 +23,7 @@ async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::e
     Ok(example)
 }
 
-pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
     // The suite `buckets` applies the examples of buckets.
     let files =

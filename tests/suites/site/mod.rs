@@ -29,7 +29,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// Two reconciles of an idle cluster, with a margin for a busy machine.
 const TWO_RECONCILES: Duration = Duration::from_secs(150);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
         vec![

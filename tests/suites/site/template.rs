@@ -39,7 +39,7 @@ async fn until_resources(bed: &Bed, site: &Site, wanted: &Value) -> TestResult {
     Ok(())
 }
 
-pub async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: Arc<Bed>) -> TestResult {
     let site = site();
     three(&bed, &site).await?;
     let selector = format!("garage.rajsingh.info/cluster={}", site.name);

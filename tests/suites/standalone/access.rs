@@ -18,7 +18,7 @@ use super::{Fixture, expect_output, program};
 
 const ALL_QUERIED: &str = "ok  every storage node was queried directly";
 
-pub async fn admin_call(fixture: &Fixture, call: &str, body: Value) -> Result<Value, Error> {
+pub(crate) async fn admin_call(fixture: &Fixture, call: &str, body: Value) -> Result<Value, Error> {
     let url = format!("http://{}/v2/{call}", fixture.garages.nodes[0].admin);
     let request =
         holdfast_tests::http::builder().no_proxy().build()?.post(url).bearer_auth(TOKEN).json(&body);
@@ -26,7 +26,7 @@ pub async fn admin_call(fixture: &Fixture, call: &str, body: Value) -> Result<Va
 }
 
 /// A token of the whole cluster, once every node knows it. The scopes must include `GetClusterHealth`.
-pub async fn scoped_token(fixture: &Fixture, scopes: &[&str]) -> Result<String, Error> {
+pub(crate) async fn scoped_token(fixture: &Fixture, scopes: &[&str]) -> Result<String, Error> {
     let created = admin_call(fixture, "CreateAdminToken", json!({"name": "test", "scope": scopes})).await?;
     let token = created["secretToken"].as_str().ok_or("no token")?;
     for node in &fixture.garages.nodes {
@@ -51,7 +51,7 @@ async fn reconfigure(
 }
 
 /// Repeats `status` until its output has these words. Nodes need some time to reconnect after a restart.
-pub async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
+pub(crate) async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
     eventually(async || {
         let (_, output, log) = super::end(command().spawn()?).await?;
         let all = output + &log;
@@ -64,11 +64,11 @@ pub async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Resu
     .await
 }
 
-pub async fn one_address_is_enough_and_each_access_problem_names_its_cause() -> Result<(), Error> {
+pub(crate) async fn one_address_is_enough_and_each_access_problem_names_its_cause() -> Result<(), Error> {
     oldest_or_newest(assets::GARAGE).await
 }
 
-pub async fn access_problems_name_their_cause_on_the_oldest_garage() -> Result<(), Error> {
+pub(crate) async fn access_problems_name_their_cause_on_the_oldest_garage() -> Result<(), Error> {
     oldest_or_newest(assets::OLDEST_GARAGE).await
 }
 

@@ -63,7 +63,7 @@ impl Trap {
     }
 }
 
-pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() -> Result<(), Error> {
+pub(crate) async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let trap = Arc::new(Trap::default());
     let mut nodes = Vec::new();
@@ -112,11 +112,12 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
     Ok(())
 }
 
-pub async fn a_replacement_that_is_killed_at_every_call_resumes() -> Result<(), Error> {
+pub(crate) async fn a_replacement_that_is_killed_at_every_call_resumes() -> Result<(), Error> {
     killed_replacement(assets::GARAGE).await
 }
 
-pub async fn a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage() -> Result<(), Error> {
+pub(crate) async fn a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage()
+-> Result<(), Error> {
     killed_replacement(assets::OLDEST_GARAGE).await
 }
 

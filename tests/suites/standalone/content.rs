@@ -72,16 +72,17 @@ fn of_each(fixture: &Fixture, list: &Value, field: &str) -> Value {
     fixture.garages.nodes.iter().map(|node| entry(node.id.to_string())).collect()
 }
 
-pub async fn corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible() -> Result<(), Error> {
+pub(crate) async fn corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible()
+-> Result<(), Error> {
     one_node(assets::GARAGE).await
 }
 
-pub async fn corrupt_blocks_are_found_on_the_oldest_garage() -> Result<(), Error> {
+pub(crate) async fn corrupt_blocks_are_found_on_the_oldest_garage() -> Result<(), Error> {
     one_node(assets::OLDEST_GARAGE).await?;
     two_nodes(assets::OLDEST_GARAGE).await
 }
 
-pub async fn the_last_intact_copy_is_passed_on_before_its_node_is_wiped() -> Result<(), Error> {
+pub(crate) async fn the_last_intact_copy_is_passed_on_before_its_node_is_wiped() -> Result<(), Error> {
     two_nodes(assets::GARAGE).await
 }
 
@@ -194,7 +195,7 @@ async fn two_nodes(version: &str) -> Result<(), Error> {
     Ok(())
 }
 
-pub async fn a_block_that_is_corrupt_on_every_node_is_not_verified() -> Result<(), Error> {
+pub(crate) async fn a_block_that_is_corrupt_on_every_node_is_not_verified() -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 2).await?;
     files(&fixture).await?.iter().try_for_each(|of_node| corrupt(&of_node[0]))?;
     let output = expect_output(command(&fixture, "verify", &["--content"]), 3, &["missing-blocks"]).await?;

@@ -10,7 +10,7 @@ use super::{Fixture, PROOF, end, evidence, expect_output};
 const STATE: &str = "state.json";
 
 /// Continues after a completed proof.
-pub async fn a_timer_starts_a_proof_only_when_one_is_due(mut fixture: Fixture) -> Result<(), Error> {
+pub(crate) async fn a_timer_starts_a_proof_only_when_one_is_due(mut fixture: Fixture) -> Result<(), Error> {
     let timer = |fixture: &Fixture, state: &str| {
         let mut command = fixture.verify(state);
         command.args(["--interval", "7d", "--after-outage", "--timeout", "1s"]);

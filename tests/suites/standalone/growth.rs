@@ -51,7 +51,7 @@ async fn interrupted_growth() -> Result<Fixture, Error> {
     Ok(fixture)
 }
 
-pub async fn a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook()
+pub(crate) async fn a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook()
 -> Result<(), Error> {
     let fixture = interrupted_growth().await?;
     let dead = fixture.garages.nodes[DEAD].id;

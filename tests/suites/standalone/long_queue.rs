@@ -28,7 +28,8 @@ const WITHIN: Duration = Duration::from_secs(60);
 /// How long clients run while block errors are listed continuously.
 const BESIDE: Duration = Duration::from_secs(10);
 
-pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it() -> Result<(), Error> {
+pub(crate) async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it() -> Result<(), Error>
+{
     let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
     println!(
         "{:>9} {:>9} | {:^21} | {:>9} | {:^13} | {:^13}",

@@ -16,7 +16,7 @@ use super::{Fixture, OBJECT, OBJECTS, end, evidence, expect_output, program, unc
 
 const STATE: &str = "state.json";
 
-pub async fn block_files_survive_a_change_of_the_database_engine() -> Result<(), Error> {
+pub(crate) async fn block_files_survive_a_change_of_the_database_engine() -> Result<(), Error> {
     let mut fixture = recorded(assets::GARAGE).await?;
     switch_engine(&mut fixture, "lmdb", "sqlite").await?;
 
@@ -38,7 +38,7 @@ pub async fn block_files_survive_a_change_of_the_database_engine() -> Result<(),
     Ok(())
 }
 
-pub async fn an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks() -> Result<(), Error> {
+pub(crate) async fn an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks() -> Result<(), Error> {
     let mut fixture = recorded(assets::OLDEST_GARAGE).await?;
     switch_engine(&mut fixture, "lmdb", "sqlite").await?;
     let load = recreate(&fixture).await?;
@@ -50,7 +50,7 @@ pub async fn an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks() -> 
     Ok(())
 }
 
-pub async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is() -> Result<(), Error> {
+pub(crate) async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is() -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
     let (client, first) = (fixture.garages.client(0), fixture.garages.nodes[0].id);
     // Dates are compared in whole seconds.
@@ -83,7 +83,7 @@ pub async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is()
     Ok(())
 }
 
-pub async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result<(), Error> {
+pub(crate) async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
     admin_call(&fixture, "CreateMetadataSnapshot?node=*", json!(null)).await?;
     fixture.load.write(2, OBJECT).await?;
@@ -97,7 +97,7 @@ pub async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result
     assert_untouched(&fixture, OBJECTS + 2).await
 }
 
-pub async fn a_first_proof_deletes_nothing_on_a_guess() -> Result<(), Error> {
+pub(crate) async fn a_first_proof_deletes_nothing_on_a_guess() -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
     admin_call(&fixture, "CreateMetadataSnapshot?node=*", json!(null)).await?;
     fixture.load.write(2, OBJECT).await?;

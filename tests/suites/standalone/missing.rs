@@ -104,7 +104,7 @@ async fn listed(version: &str, nodes: usize) -> Result<Fixture, Error> {
     Ok(fixture)
 }
 
-pub async fn a_block_that_no_node_has_is_listed_with_its_objects() -> Result<(), Error> {
+pub(crate) async fn a_block_that_no_node_has_is_listed_with_its_objects() -> Result<(), Error> {
     let mut fixture = listed(assets::GARAGE, 3).await?;
 
     let page = include_str!("../../../docs/src/standalone-reference.md");
@@ -130,6 +130,6 @@ pub async fn a_block_that_no_node_has_is_listed_with_its_objects() -> Result<(),
     expect_output(command(&fixture, "missing-blocks", &[]), 3, &words).await.map(drop)
 }
 
-pub async fn missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage() -> Result<(), Error> {
+pub(crate) async fn missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage() -> Result<(), Error> {
     listed(assets::OLDEST_GARAGE, 4).await.map(drop)
 }

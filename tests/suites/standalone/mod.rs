@@ -56,7 +56,7 @@ enum Program {
 }
 
 /// Acts as `garage-holdfast` if the command line names one of its standalone commands.
-pub fn command() -> Option<ExitCode> {
+pub(crate) fn command() -> Option<ExitCode> {
     std::env::args().nth(1).filter(|word| Program::has_subcommand(word))?;
     Some(match Program::parse() {
         Program::Verify(args) => holdfast_standalone::verify(&args, &Timings::short()),
@@ -76,7 +76,7 @@ macro_rules! test {
     }};
 }
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::standalone(vec![
         test!(Ci, replacing::a_dead_node_is_replaced_with_one_command),
         test!(Soak, replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled),
@@ -130,26 +130,26 @@ pub fn suite() -> Suite {
     ])
 }
 
-pub fn long_queue() -> Suite {
+pub(crate) fn long_queue() -> Suite {
     Suite::standalone(vec![test!(
         Soak,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
     )])
 }
 
-pub fn sizes() -> Suite {
+pub(crate) fn sizes() -> Suite {
     Suite::standalone(vec![test!(Soak, sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node)])
 }
 
 /// Garage processes with some objects, and a place for evidence.
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub garages: Garages,
     pub load: Load,
     pub folder: TempDir,
 }
 
 impl Fixture {
-    pub async fn new(version: &str, count: usize) -> Result<Self, Error> {
+    pub(crate) async fn new(version: &str, count: usize) -> Result<Self, Error> {
         let folder = tempfile::tempdir()?;
         let garages = Garages::start(&assets::garage(version)?, folder.path(), count).await?;
         let fixture = Self::empty(garages, folder, count).await?;
@@ -161,7 +161,7 @@ impl Fixture {
     ///
     /// It waits for two things that `status` would rightly report. Nodes exchange their free space only every ten seconds, and writes
     /// that overlap the table sync of the first layout look like a refill.
-    pub async fn empty(garages: Garages, folder: TempDir, endpoints: usize) -> Result<Self, Error> {
+    pub(crate) async fn empty(garages: Garages, folder: TempDir, endpoints: usize) -> Result<Self, Error> {
         let endpoints: Vec<_> = garages.nodes.iter().take(endpoints).map(|node| node.s3).collect();
         let store = Store::create(garages.nodes[0].admin, TOKEN, "alone", &endpoints).await?;
         for (n, node) in garages.nodes.iter().enumerate() {
@@ -178,12 +178,12 @@ impl Fixture {
         Ok(Self { garages, load: Load::new(store.into()), folder })
     }
 
-    pub fn state(&self, name: &str) -> PathBuf {
+    pub(crate) fn state(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// `verify` of all nodes, with the evidence in a file of this name.
-    pub fn verify(&self, state: &str) -> Command {
+    pub(crate) fn verify(&self, state: &str) -> Command {
         let mut command = program("verify", &self.garages.addresses(), &self.state(state));
         command.arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
         command
@@ -191,7 +191,7 @@ impl Fixture {
 
     /// Waits until the first node's running peers have its layout, with its staged changes. Garage answers a change before it has
     /// told the other nodes, and a command may read the layout from any of them.
-    pub async fn wait_for_layout(&self) -> Result<(), Error> {
+    pub(crate) async fn wait_for_layout(&self) -> Result<(), Error> {
         let first = self.garages.client(0);
         let (changed, (_, peers)) = (first.layout().await?, first.status().await?);
         let is_connected = |node: &Garage| node.pid().is_some() && peers.contains_key(&node.id);
@@ -204,7 +204,7 @@ impl Fixture {
     }
 
     /// Repairs of blocks that each node lists.
-    pub async fn repairs(&self) -> Result<Vec<usize>, Error> {
+    pub(crate) async fn repairs(&self) -> Result<Vec<usize>, Error> {
         let mut all = Vec::new();
         for (n, node) in self.garages.nodes.iter().enumerate() {
             let workers = self.garages.client(n).list_workers(Nodes::Itself).await?.into_one(node.id)?;
@@ -214,7 +214,7 @@ impl Fixture {
     }
 
     /// Waits until the evidence shows this phase.
-    pub async fn phase(&self, state: &str, phase: &str) -> Result<(), Error> {
+    pub(crate) async fn phase(&self, state: &str, phase: &str) -> Result<(), Error> {
         let deadline = Deadline::new(PROOF, Duration::from_millis(300));
         loop {
             let seen = evidence(&self.state(state))["redundancy"]["verification"]["phase"].clone();
@@ -249,7 +249,7 @@ fn program(name: &str, nodes: &str, state: &Path) -> Command {
 
 /// Runs a command, and checks its exit code and that its output has these words. On an overbusy machine Garage answers late and the
 /// command fails closed; only then is it repeated.
-pub async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
+pub(crate) async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
     let mut tries = 5;
     loop {
         let (ended, output, log) = end(command.spawn()?).await?;
@@ -266,7 +266,13 @@ pub async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> R
 }
 
 /// The command's own reasons come first, because the summary of a run keeps only the first lines of a failure.
-pub fn unexpected(command: &Command, ended: Option<i32>, code: i32, words: &[&str], output: &str) -> Error {
+pub(crate) fn unexpected(
+    command: &Command,
+    ended: Option<i32>,
+    code: i32,
+    words: &[&str],
+    output: &str,
+) -> Error {
     let reasons = reasons(output).collect::<Vec<_>>().join("\n");
     format!("ended with {ended:?}, not with {code} and {words:?}\n{reasons}\n{command:?}:\n{output}").into()
 }
@@ -276,16 +282,16 @@ fn reasons(output: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether a command ended because Garage answered late.
-pub fn is_late(output: &str) -> bool {
+pub(crate) fn is_late(output: &str) -> bool {
     reasons(output).any(|line| stopping::LATE.iter().any(|late| line.contains(late)))
 }
 
-pub fn evidence(path: &Path) -> Value {
+pub(crate) fn evidence(path: &Path) -> Value {
     std::fs::read(path).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
 }
 
 /// Waits for the exit, and returns the exit code, standard output and standard error.
-pub async fn end(child: Child) -> Result<(Option<i32>, String, String), Error> {
+pub(crate) async fn end(child: Child) -> Result<(Option<i32>, String, String), Error> {
     let pid = child.id();
     let mut waiting = tokio::task::spawn_blocking(move || child.wait_with_output());
     let in_time = tokio::time::timeout(PROOF, &mut waiting).await;

@@ -9,7 +9,7 @@ use super::garages::{Error, TOKEN};
 use super::{Fixture, OBJECT, OBJECTS, end, expect_output};
 
 /// `status` makes the command with a token and arguments. The token `limited` has only the scopes that it needs without `--buckets`.
-pub async fn a_full_bucket_fails_the_status(
+pub(crate) async fn a_full_bucket_fails_the_status(
     fixture: &Fixture,
     limited: &str,
     status: impl Fn(&str, &[&str]) -> Command,

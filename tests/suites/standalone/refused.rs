@@ -28,7 +28,7 @@ async fn refused(mut command: Command, code: i32, words: &[&str]) -> Result<(), 
     Ok(())
 }
 
-pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<(), Error> {
+pub(crate) async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let (nodes, state) = (fixture.garages.addresses(), fixture.state("state.json"));
     let verify = |nodes: &str| program("verify", nodes, &state);

@@ -39,7 +39,7 @@ fn the_workers(_: &str, body: &str) -> String {
     body.replace(" Merkle\"", " tree\"")
 }
 
-pub async fn renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning()
+pub(crate) async fn renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning()
 -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let rename: Arc<Mutex<Rename>> = Arc::new(Mutex::new(|_, body| body.to_owned()));

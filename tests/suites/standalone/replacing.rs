@@ -42,7 +42,7 @@ async fn answered(mut command: Command, line: &str) -> Result<(Option<i32>, Stri
 }
 
 /// Kills a node and waits until the others have noticed.
-pub async fn fail(fixture: &mut Fixture, n: usize) -> Result<NodeId, Error> {
+pub(crate) async fn fail(fixture: &mut Fixture, n: usize) -> Result<NodeId, Error> {
     let old = fixture.garages.nodes[n].id;
     fixture.garages.nodes[n].kill()?;
     for peer in (0..fixture.garages.nodes.len()).filter(|peer| *peer != n) {
@@ -52,14 +52,14 @@ pub async fn fail(fixture: &mut Fixture, n: usize) -> Result<NodeId, Error> {
     Ok(old)
 }
 
-pub async fn variables(fixture: &Fixture, n: usize) -> Result<BTreeMap<String, String>, Error> {
+pub(crate) async fn variables(fixture: &Fixture, n: usize) -> Result<BTreeMap<String, String>, Error> {
     let mut all = fixture.garages.client(n).worker_variables(fixture.garages.nodes[n].id).await?;
     all.retain(|name, _| name.starts_with("resync-"));
     Ok(all)
 }
 
 /// One layout version has moved the role, the settings are Garage's own, and every object is readable through the new node.
-pub async fn is_replaced(fixture: &Fixture, n: usize, old: NodeId, role: &Role) -> Result<(), Error> {
+pub(crate) async fn is_replaced(fixture: &Fixture, n: usize, old: NodeId, role: &Role) -> Result<(), Error> {
     let (client, new) = (fixture.garages.client(n), &fixture.garages.nodes[n]);
     let (layout, history) = (client.layout().await?, client.history().await?);
     assert_eq!((layout.version, history.trackers), (LayoutVersion(2), None));
@@ -73,15 +73,15 @@ pub async fn is_replaced(fixture: &Fixture, n: usize, old: NodeId, role: &Role) 
     Ok(())
 }
 
-pub async fn a_dead_node_is_replaced_with_one_command() -> Result<(), Error> {
+pub(crate) async fn a_dead_node_is_replaced_with_one_command() -> Result<(), Error> {
     new_identity(assets::GARAGE).await.map(drop)
 }
 
-pub async fn a_node_that_keeps_its_identity_is_verified_and_then_refilled() -> Result<(), Error> {
+pub(crate) async fn a_node_that_keeps_its_identity_is_verified_and_then_refilled() -> Result<(), Error> {
     same_identity(Fixture::new(assets::GARAGE, 3).await?).await
 }
 
-pub async fn each_case_is_handled_on_the_oldest_garage() -> Result<(), Error> {
+pub(crate) async fn each_case_is_handled_on_the_oldest_garage() -> Result<(), Error> {
     same_identity(new_identity(assets::OLDEST_GARAGE).await?).await
 }
 
@@ -166,7 +166,7 @@ async fn same_identity(mut fixture: Fixture) -> Result<(), Error> {
 }
 
 /// The token has exactly the scopes that the manual lists. The new node does not know it until it has a role.
-pub async fn one_of_four_nodes_is_replaced_with_a_scoped_token() -> Result<(), Error> {
+pub(crate) async fn one_of_four_nodes_is_replaced_with_a_scoped_token() -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 4).await?;
     let page = include_str!("../../../docs/src/standalone-reference.md");
     let rows = page
@@ -196,7 +196,7 @@ pub async fn one_of_four_nodes_is_replaced_with_a_scoped_token() -> Result<(), E
     is_replaced(&fixture, 3, old, &role).await
 }
 
-pub async fn nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past()
+pub(crate) async fn nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past()
 -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
     let address = fixture.garages.nodes[2].admin.to_string();
@@ -236,7 +236,7 @@ pub async fn nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that
 }
 
 /// The commands that the refusal prints work as they are, and `replace` finishes what they began.
-pub async fn with_two_copies_the_administrator_moves_the_role() -> Result<(), Error> {
+pub(crate) async fn with_two_copies_the_administrator_moves_the_role() -> Result<(), Error> {
     let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
     let address = fixture.garages.nodes[1].admin.to_string();
     let old = fail(&mut fixture, 1).await?;

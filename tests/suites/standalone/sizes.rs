@@ -16,7 +16,7 @@ const SIZES: [usize; 3] = [3, 12, 30];
 /// How often the evidence is read.
 const EVERY: Duration = Duration::from_millis(250);
 
-pub async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Result<(), Error> {
+pub(crate) async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Result<(), Error> {
     let mut grounds = Vec::new();
     for nodes in SIZES {
         let fixture = Fixture::new(assets::GARAGE, nodes).await?;

@@ -19,11 +19,11 @@ use super::{Fixture, OBJECT, OBJECTS, end, program};
 
 /// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
 const RPC_TIMEOUT: u64 = 30;
-pub const WITHIN: Duration = Duration::from_secs(240);
+pub(crate) const WITHIN: Duration = Duration::from_secs(240);
 const PACE: Pace = Pace { object_size: OBJECT, pause: Duration::from_millis(300), writers: 1 };
 
 /// What a command says when Garage answered late.
-pub const LATE: [&str; 7] = [
+pub(crate) const LATE: [&str; 7] = [
     "no answer",
     "did not answer",
     "does not show",
@@ -60,7 +60,7 @@ async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&st
     }
 }
 
-pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
+pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
     let deadline = Deadline::new(WITHIN, Duration::from_millis(300));
     while !holds().await? {
         deadline.pause(format!("waited until {what}")).await?;
@@ -69,7 +69,7 @@ pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> 
 }
 
 /// Repeats a check until it passes, and otherwise returns its last error.
-pub async fn eventually(check: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
+pub(crate) async fn eventually(check: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
     Ok(Deadline::new(WITHIN, Duration::from_millis(300)).retry("a check", || check()).await?)
 }
 
@@ -122,7 +122,7 @@ async fn with_a_leaving_node() -> Result<Fixture, Error> {
     Ok(fixture)
 }
 
-pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> Result<(), Error> {
+pub(crate) async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> Result<(), Error> {
     let fixture = with_a_leaving_node().await?;
     let ids = ids(&fixture);
     expect_output(&fixture, &["status"], 3, &["NO  keep node ", &format!("({}) running", ids[3])]).await?;
@@ -131,7 +131,8 @@ pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> R
     Ok(())
 }
 
-pub async fn a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled() -> Result<(), Error> {
+pub(crate) async fn a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled() -> Result<(), Error>
+{
     let fixture = cluster(4).await?;
     fixture.load.write(OBJECTS, OBJECT).await?;
     let (giver, client) = (&fixture.garages.nodes[3], fixture.garages.client(0));
@@ -152,7 +153,8 @@ pub async fn a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refille
 }
 
 /// Garage keeps an unreferenced block for ten minutes.
-pub async fn a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over() -> Result<(), Error> {
+pub(crate) async fn a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over() -> Result<(), Error>
+{
     let fixture = with_a_leaving_node().await?;
     let leaving = &fixture.garages.nodes[3];
     expect_output(&fixture, &["may-stop", &leaving.id.short(), "--wait", "7m"], 3, &["blocks to hand over"])
@@ -179,7 +181,7 @@ fn break_disk(fixture: &Fixture, broken: bool) -> Result<(), Error> {
     Ok(())
 }
 
-pub async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> Result<(), Error> {
+pub(crate) async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> Result<(), Error> {
     let mut fixture = cluster(3).await?;
     let ids = ids(&fixture);
     break_disk(&fixture, true)?;
@@ -206,7 +208,8 @@ pub async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> R
     Ok(())
 }
 
-pub async fn a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones() -> Result<(), Error> {
+pub(crate) async fn a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones()
+-> Result<(), Error> {
     let mut fixture = cluster(3).await?;
     let other = ["may-stop", &ids(&fixture)[0]];
     break_disk(&fixture, true)?;
@@ -225,7 +228,7 @@ pub async fn a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_on
     Ok(())
 }
 
-pub async fn a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled()
+pub(crate) async fn a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled()
 -> Result<(), Error> {
     let mut fixture = cluster(3).await?;
     fixture.load.write(OBJECTS, OBJECT).await?;

@@ -14,7 +14,7 @@ use super::fixture::{Fixture, REPLACED, site};
 use super::{MEMBER, REQUEST, SUCCESSOR};
 use crate::steps::{WITHIN, eventually};
 
-pub async fn a_block_that_cannot_be_delivered_stops_the_replacement_until_it_is_given_up(
+pub(crate) async fn a_block_that_cannot_be_delivered_stops_the_replacement_until_it_is_given_up(
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut site = Fixture::new(&bed, site("damaged", 1, 1)).await?;
@@ -59,7 +59,7 @@ pub async fn a_block_that_cannot_be_delivered_stops_the_replacement_until_it_is_
     Ok(())
 }
 
-pub async fn with_three_copies_a_member_that_dies_after_its_metadata_has_moved_is_given_up(
+pub(crate) async fn with_three_copies_a_member_that_dies_after_its_metadata_has_moved_is_given_up(
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut declared = site("three", 3, 3);
@@ -91,7 +91,9 @@ pub async fn with_three_copies_a_member_that_dies_after_its_metadata_has_moved_i
 }
 
 /// The calls are those of the commands in "A member dies meanwhile".
-pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(
+    bed: Arc<Bed>,
+) -> TestResult {
     let site = Fixture::idle(&bed, site("back", 1, 1)).await?;
     site.add_volumes("back-2", FIRST, claims::CLASS).await?;
     let (own, old) = (&site.admin.site, site.admin.site.claim_member(&bed, MEMBER).await?);
@@ -128,7 +130,7 @@ pub async fn the_manual_turns_back_from_a_successor_that_dies_with_the_role(bed:
     site.read_back().await
 }
 
-pub async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Bed>) -> TestResult {
     let (mut site, node) = (Fixture::idle(&bed, site("tired", 1, 1)).await?, "tired-1");
     site.add_volumes(node, "second", claims::CLASS).await?;
     let identity = site.admin.site.identity(&bed, MEMBER).await?;
@@ -172,7 +174,9 @@ pub async fn objects_that_are_deleted_during_a_handover_lose_no_data(bed: Arc<Be
     site.read_back().await
 }
 
-pub async fn every_block_is_read_on_request_and_after_a_restart_without_fsync(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn every_block_is_read_on_request_and_after_a_restart_without_fsync(
+    bed: Arc<Bed>,
+) -> TestResult {
     let mut declared = site("read", 2, 2);
     declared.spec["storage"]["dataFsync"] = false.into();
     let site = Fixture::idle(&bed, declared).await?;

@@ -17,15 +17,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
-pub const REPLACED: &str = "DiskReplaced";
+pub(crate) const REPLACED: &str = "DiskReplaced";
 /// The smallest objects that have a block.
-pub const SIZE: usize = 3500;
+pub(crate) const SIZE: usize = 3500;
 const PACE: Pace = Pace { object_size: SIZE, pause: Duration::from_millis(400), writers: 1 };
 
 /// Returns the number of its reads, and their failures.
 type Reader = JoinHandle<(u64, Vec<String>)>;
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub admin: Admin,
     /// The objects from before the replacement.
     pub stored: Load,
@@ -38,14 +38,14 @@ pub struct Fixture {
 }
 
 /// A site with one member on each Node, which is not applied yet.
-pub fn site(name: &str, factor: usize, members: usize) -> Site {
+pub(crate) fn site(name: &str, factor: usize, members: usize) -> Site {
     let spec = json!({"replication": {"factor": factor}, "network": {"rpcTimeout": "10s"}, "storage": {"nodeSelector": {"site": name}}});
     let claim_nodes = (1..=members).map(|number| format!("{name}-{number}")).collect();
     Site { namespace: name.to_owned(), claim_nodes, spec, ..Site::on_claims(assets::GARAGE) }
 }
 
 /// Gives the site its Nodes and volumes.
-pub async fn prepare(bed: &Bed, site: &Site) -> Result<()> {
+pub(crate) async fn prepare(bed: &Bed, site: &Site) -> Result<()> {
     // The sites share the operator and a StorageClass.
     static PREPARING: Mutex<()> = Mutex::const_new(());
     let _alone = PREPARING.lock().await;
@@ -59,21 +59,21 @@ pub async fn prepare(bed: &Bed, site: &Site) -> Result<()> {
 
 impl Fixture {
     /// A site with 60 objects, under load.
-    pub async fn new(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+    pub(crate) async fn new(bed: &Arc<Bed>, site: Site) -> Result<Self> {
         let mut own = Self::idle(bed, site).await?;
         own.start_clients(Duration::from_millis(100));
         Ok(own)
     }
 
     /// The same without clients.
-    pub async fn idle(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+    pub(crate) async fn idle(bed: &Arc<Bed>, site: Site) -> Result<Self> {
         prepare(bed, &site).await?;
         let own = Self::empty(bed, site).await?;
         own.stored.write(60, SIZE).await?;
         Ok(own)
     }
 
-    pub async fn empty(bed: &Arc<Bed>, site: Site) -> Result<Self> {
+    pub(crate) async fn empty(bed: &Arc<Bed>, site: Site) -> Result<Self> {
         let admin = Admin { bed: bed.clone(), site };
         admin_apply(&admin, &json!({})).await?;
         let site = &admin.site;
@@ -108,7 +108,7 @@ impl Fixture {
     }
 
     /// The reader asks for one stored object after the other.
-    pub fn start_clients(&mut self, pause: Duration) {
+    pub(crate) fn start_clients(&mut self, pause: Duration) {
         self.writers.iter_mut().for_each(|load| load.run(PACE));
         let (store, stop) = (self.stored.store().at(self.address).reconnecting(), CancellationToken::new());
         let (objects, stopped) = (self.stored.objects() as u64, stop.clone());
@@ -130,7 +130,7 @@ impl Fixture {
     }
 
     /// Returns every failure.
-    pub async fn stop_clients(&mut self) -> Result<Vec<String>> {
+    pub(crate) async fn stop_clients(&mut self) -> Result<Vec<String>> {
         let (stop, task) = self.reader.take().ok_or("the clients do not run")?;
         stop.cancel();
         let (read, mut failures) = task.await?;
@@ -150,13 +150,16 @@ impl Fixture {
     }
 
     /// No request has failed, and every acknowledged object is read back at the first attempt.
-    pub async fn finish(&mut self) -> Result<()> {
+    pub(crate) async fn finish(&mut self) -> Result<()> {
         assert_eq!(self.stop_clients().await?, [""; 0]);
         self.read_back().await
     }
 
     /// Runs `steps` beside the client that opens a connection for each request. None of its requests may fail.
-    pub async fn with_new_connections(&mut self, steps: impl AsyncFnOnce(&Self) -> Result<()>) -> Result<()> {
+    pub(crate) async fn with_new_connections(
+        &mut self,
+        steps: impl AsyncFnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
         // N155: on a site that is only seconds old, a new member leaves the Service without an endpoint.
         eventually("a member has the label of the Service", async || {
             let pods = self.admin.kubectl("get pods -l garage.rajsingh.info/api-serving -o name").await?;
@@ -170,7 +173,7 @@ impl Fixture {
         Ok(())
     }
 
-    pub async fn read_back(&self) -> Result<()> {
+    pub(crate) async fn read_back(&self) -> Result<()> {
         for load in self.writers.iter().chain([&self.stored]) {
             load.verify().await?;
         }
@@ -178,16 +181,16 @@ impl Fixture {
     }
 
     /// While the writers run.
-    pub async fn read_back_stored(&self) -> Result<()> {
+    pub(crate) async fn read_back_stored(&self) -> Result<()> {
         Ok(self.stored.verify().await.map(drop)?)
     }
 
     /// Applies the site's manifest with these annotations, as a Git tool would.
-    pub async fn apply(&self, annotations: Value) -> Result<()> {
+    pub(crate) async fn apply(&self, annotations: Value) -> Result<()> {
         admin_apply(&self.admin, &annotations).await
     }
 
-    pub fn set_class(&mut self, class: &str) {
+    pub(crate) fn set_class(&mut self, class: &str) {
         let volume = json!({"storageClassName": class});
         json_patch::merge(
             &mut self.admin.site.spec,
@@ -196,14 +199,14 @@ impl Fixture {
     }
 
     /// Gives a Node an empty set of volumes.
-    pub async fn add_volumes(&self, node: &str, set: &str, class: &str) -> Result<()> {
+    pub(crate) async fn add_volumes(&self, node: &str, set: &str, class: &str) -> Result<()> {
         let (bed, label) = (&self.admin.bed, format!("site={}", self.admin.site.namespace));
         claims::add_volumes_of(bed, node, set, class, claims::VOLUMES).await?;
         Ok(bed.kubectl(&["label", "--overwrite", "node", node, &label]).await.map(drop)?)
     }
 
     /// Erases a set of volumes, so that nothing can be read from it.
-    pub fn wipe(&self, node: &str, set: &str) -> Result<()> {
+    pub(crate) fn wipe(&self, node: &str, set: &str) -> Result<()> {
         for (volume, _) in claims::VOLUMES {
             self.admin.bed.disks.wipe(node, &claims::path(set, volume))?;
         }
@@ -211,7 +214,7 @@ impl Fixture {
     }
 
     /// Waits until the GarageCluster is as `is_reached` wants it, and returns it.
-    pub async fn until(&self, what: &str, is_reached: impl Fn(&Value) -> bool) -> Result<Value> {
+    pub(crate) async fn until(&self, what: &str, is_reached: impl Fn(&Value) -> bool) -> Result<Value> {
         let check = |site: &Value| {
             if is_reached(site) { Ok(site.clone()) } else { Err(condition(site, REPLACED).to_string()) }
         };
@@ -219,14 +222,14 @@ impl Fixture {
     }
 
     /// Waits until the message of `DiskReplaced` has these words, and returns it.
-    pub async fn reports(&self, words: &str) -> Result<String> {
+    pub(crate) async fn reports(&self, words: &str) -> Result<String> {
         let message =
             |site: &Value| condition(site, REPLACED)["message"].as_str().unwrap_or_default().to_owned();
         Ok(message(&self.until(words, |site| message(site).contains(words)).await?))
     }
 
     /// Waits until the removal of a member is in one of these phases.
-    pub async fn removal_of(&self, member: &str, phases: &[&str]) -> Result<()> {
+    pub(crate) async fn removal_of(&self, member: &str, phases: &[&str]) -> Result<()> {
         let is_reached = |site: &Value| {
             let removal = &site["status"]["memberRemoval"]["current"];
             removal["member"] == member && phases.iter().any(|phase| removal["phase"] == *phase)
@@ -235,7 +238,7 @@ impl Fixture {
     }
 
     /// Waits until exactly these members exist, run and have a role.
-    pub async fn has_members(&self, names: &[&str]) -> Result<Vec<Member>> {
+    pub(crate) async fn has_members(&self, names: &[&str]) -> Result<Vec<Member>> {
         let (bed, site) = (&self.admin.bed, &self.admin.site);
         let mut wanted = names.to_vec();
         wanted.sort_unstable();
@@ -256,7 +259,7 @@ impl Fixture {
         Ok(site.members(bed).await?)
     }
 
-    pub async fn successor(&self) -> Result<String> {
+    pub(crate) async fn successor(&self) -> Result<String> {
         eventually("a successor is named", async || {
             let record = self.admin.replacement().await?;
             let name = record["successor"]
@@ -268,7 +271,7 @@ impl Fixture {
     }
 
     /// Deletes the GarageCluster and applies its manifest again. Clients pause meanwhile.
-    pub async fn prune(&mut self, annotations: Value, also: Option<&str>) -> Result<()> {
+    pub(crate) async fn prune(&mut self, annotations: Value, also: Option<&str>) -> Result<()> {
         let has_clients = self.reader.is_some();
         if has_clients {
             self.finish().await?;

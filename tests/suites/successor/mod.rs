@@ -3,7 +3,7 @@
 mod faults;
 mod fixture;
 mod single_steps;
-pub mod transit;
+pub(crate) mod transit;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const MEMBER: &str = "site-a-storage-0";
 const SUCCESSOR: &str = "site-a-storage-0-cycle";
 const REQUEST: &str = "replace-disk-request";
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options { long_tests: true, ..bed::Options::default() },
         3,
@@ -44,7 +44,7 @@ pub fn suite() -> Suite {
     )
 }
 
-pub fn large() -> Suite {
+pub(crate) fn large() -> Suite {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
     Suite::sequence(options, vec![test!(Soak, the_only_member_hands_over_many_objects)])
 }
@@ -54,7 +54,9 @@ async fn node_status(site: &Fixture, member: &str) -> Result<Value> {
 }
 
 /// The short form, which runs in the suite `small_site`.
-pub async fn the_only_member_moves_to_another_class_on_its_node_after_one_apply(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_only_member_moves_to_another_class_on_its_node_after_one_apply(
+    bed: Arc<Bed>,
+) -> TestResult {
     let mut site = Fixture::new(&bed, site("only", 1, 1)).await?;
     let (node, identity) = ("only-1", site.admin.site.identity(&bed, MEMBER).await?);
     for (flags, code, words) in [

@@ -47,7 +47,7 @@ async fn remove(site: &Fixture, old: &str) -> Result<()> {
     Ok(())
 }
 
-pub async fn the_manual_replaces_the_only_member_of_a_pool(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_manual_replaces_the_only_member_of_a_pool(bed: Arc<Bed>) -> TestResult {
     let spec = json!({"replication": {"factor": 1}, "network": {"rpcTimeout": "10s"}});
     let pool = Pool::new("slow", &["pool-1"]);
     let declared =
@@ -59,7 +59,7 @@ pub async fn the_manual_replaces_the_only_member_of_a_pool(bed: Arc<Bed>) -> Tes
     site.admin.read_back_from_members(&site.stored).await
 }
 
-pub async fn the_manual_replaces_a_hand_written_member(bed: Arc<Bed>) -> TestResult {
+pub(crate) async fn the_manual_replaces_a_hand_written_member(bed: Arc<Bed>) -> TestResult {
     let mut site = Fixture::new(&bed, site("written", 1, 1)).await?;
     site.admin.site.spec["layoutPolicy"] = "Manual".into();
     site.apply(json!({})).await?;

@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(2400);
 /// How long a slow copy continues after the second change was requested.
 const OBSERVED: Duration = Duration::from_secs(180);
 
-pub fn suite() -> Suite {
+pub(crate) fn suite() -> Suite {
     Suite::parallel(
         bed::Options { real_times: true, ..bed::Options::default() },
         6,

@@ -4,17 +4,17 @@ use holdfast_crds::resources::convert::{Version, convert_value};
 use serde_json::{Value, json};
 
 use crate::common;
-pub use crate::shared::object;
+pub(crate) use crate::shared::object;
 
 /// A hold is set: the admission request that an administrator waits for.
-pub fn admission() -> bytes::Bytes {
+pub(crate) fn admission() -> bytes::Bytes {
     let mut held = object("site-a", false);
     held["metadata"]["annotations"][common::HOLD] = json!("fast/kn-2");
     common::update(&object("site-a", false), &held).to_string().into()
 }
 
 /// A list of `count` objects, to `to`.
-pub fn conversion(count: usize, large: bool, to: Version) -> bytes::Bytes {
+pub(crate) fn conversion(count: usize, large: bool, to: Version) -> bytes::Bytes {
     let objects: Vec<Value> = (0..count)
         .map(|i| {
             let object = object(&format!("c-{i}"), large);

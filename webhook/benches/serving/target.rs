@@ -17,7 +17,7 @@ type Http1 = hyper::client::conn::http1::SendRequest<Full<bytes::Bytes>>;
 
 /// What requests are sent through.
 #[derive(Clone)]
-pub enum Sender {
+pub(crate) enum Sender {
     /// Connections that wait for their next request; one more is opened when there is none. So the API server asks a
     /// webhook that a Service leads to (kubernetes issue 75791: HTTP/2 would not spread over the replicas).
     Http1(Arc<Mutex<Vec<Http1>>>),
@@ -26,7 +26,7 @@ pub enum Sender {
 }
 
 /// A server and the process that it is.
-pub struct Target {
+pub(crate) struct Target {
     address: String,
     pid: u32,
     /// When it was started, if we did that.
@@ -47,12 +47,12 @@ impl Drop for Target {
 
 impl Target {
     /// A new process of this program that serves.
-    pub fn own() -> Self {
+    pub(crate) fn own() -> Self {
         Self::started(Command::new(std::env::current_exe().unwrap()).arg(crate::SERVER))
     }
 
     /// A new process of another program, whose argument is the port, and which says where it serves in its first line.
-    pub fn peer(program: &str) -> Self {
+    pub(crate) fn peer(program: &str) -> Self {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         Self::started(Command::new(program).arg(free.to_string()).stderr(Stdio::null()))
     }
@@ -73,7 +73,7 @@ impl Target {
     }
 
     /// The server at `https://HOST:PORT`, which runs on this machine.
-    pub fn at(url: &str, convert: Option<&String>, admit: Option<&String>) -> Self {
+    pub(crate) fn at(url: &str, convert: Option<&String>, admit: Option<&String>) -> Self {
         let address =
             url.strip_prefix("https://").expect("--against takes https://HOST:PORT").trim_end_matches('/');
         let port = address.rsplit(':').next().and_then(|p| p.parse().ok()).expect("--against needs a port");
@@ -90,12 +90,12 @@ impl Target {
     }
 
     /// Requests of HTTP/1.1 on connections that are kept. One is open before it is needed.
-    pub async fn http1(&self) -> Sender {
+    pub(crate) async fn http1(&self) -> Sender {
         Sender::Http1(Arc::new(Mutex::new(vec![dial_http1(&self.address).await])))
     }
 
     /// Requests of HTTP/2 on one connection.
-    pub async fn http2(&self) -> Sender {
+    pub(crate) async fn http2(&self) -> Sender {
         let tls = dial(&self.address, b"h2").await;
         let (sender, connection) = hyper::client::conn::http2::Builder::new(TokioExecutor::new())
             .initial_stream_window_size(8 << 20)
@@ -108,17 +108,21 @@ impl Target {
     }
 
     /// Has a review converted.
-    pub async fn convert(&self, sender: &Sender, body: bytes::Bytes) -> bytes::Bytes {
+    pub(crate) async fn convert(&self, sender: &Sender, body: bytes::Bytes) -> bytes::Bytes {
         ask(self.address.clone(), sender.clone(), self.convert.clone(), body).await
     }
 
     /// Returns a future, to be spawned, that submits a review.
-    pub fn admit(&self, sender: &Sender, body: bytes::Bytes) -> impl Future<Output = bytes::Bytes> + use<> {
+    pub(crate) fn admit(
+        &self,
+        sender: &Sender,
+        body: bytes::Bytes,
+    ) -> impl Future<Output = bytes::Bytes> + use<> {
         ask(self.address.clone(), sender.clone(), self.admit.clone(), body)
     }
 
     /// Processor time that all its threads took so far.
-    pub fn cpu(&self) -> Duration {
+    pub(crate) fn cpu(&self) -> Duration {
         let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid)).unwrap();
         let of = |path: std::path::PathBuf| -> Option<u64> {
             std::fs::read_to_string(path.join("schedstat")).ok()?.split(' ').next()?.parse().ok()
@@ -127,7 +131,7 @@ impl Target {
     }
 
     /// Resident memory in MB.
-    pub fn resident(&self) -> f64 {
+    pub(crate) fn resident(&self) -> f64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap();
         let line = status.lines().find(|l| l.starts_with("VmRSS")).unwrap();
         line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0

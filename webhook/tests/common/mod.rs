@@ -8,7 +8,7 @@
     missing_docs
 )]
 
-pub mod process;
+pub(crate) mod process;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -30,13 +30,13 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-pub const CLUSTER: &str = holdfast_webhook::CLUSTER_PATH;
-pub const NODE: &str = holdfast_webhook::NODE_PATH;
-pub const CONVERT: &str = holdfast_webhook::CONVERT_PATH;
+pub(crate) const CLUSTER: &str = holdfast_webhook::CLUSTER_PATH;
+pub(crate) const NODE: &str = holdfast_webhook::NODE_PATH;
+pub(crate) const CONVERT: &str = holdfast_webhook::CONVERT_PATH;
 
 /// Facts that a test sets.
 #[derive(Default)]
-pub struct Facts {
+pub(crate) struct Facts {
     pub members: Mutex<Fact<Vec<Member>>>,
     pub parent: Mutex<Fact<Option<Parent>>>,
     pub live_reads: std::sync::atomic::AtomicUsize,
@@ -52,12 +52,12 @@ impl Lookups for Facts {
     }
 }
 
-pub struct Cert {
+pub(crate) struct Cert {
     pub der: CertificateDer<'static>,
     pub key: Arc<CertifiedKey>,
 }
 
-pub fn certificate() -> Cert {
+pub(crate) fn certificate() -> Cert {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let der = made.cert.der().clone();
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
@@ -65,7 +65,7 @@ pub fn certificate() -> Cert {
     Cert { der: der.clone(), key: Arc::new(CertifiedKey::new(vec![der], key)) }
 }
 
-pub struct Bed {
+pub(crate) struct Bed {
     pub address: SocketAddr,
     pub facts: Arc<Facts>,
     pub registry: Registry,
@@ -77,11 +77,11 @@ pub struct Bed {
 }
 
 impl Bed {
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self::with(|_| {})
     }
 
-    pub fn with(change: impl FnOnce(&mut Config)) -> Self {
+    pub(crate) fn with(change: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(([127, 0, 0, 1], 0).into());
         config.drain_time = Duration::from_millis(50);
         config.drain_grace = Duration::from_secs(5);
@@ -101,14 +101,14 @@ impl Bed {
         Self { address, facts, registry, readiness, shutdown, slot, cert, ended }
     }
 
-    pub fn metrics(&self) -> String {
+    pub(crate) fn metrics(&self) -> String {
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &self.registry).unwrap();
         text
     }
 
     /// Waits for a line of the metrics.
-    pub async fn wait_for_metric(&self, line: &str) {
+    pub(crate) async fn wait_for_metric(&self, line: &str) {
         let begun = std::time::Instant::now();
         while !self.metrics().contains(line) {
             assert!(begun.elapsed() < Duration::from_secs(60), "no {line} in {}", self.metrics());
@@ -116,17 +116,17 @@ impl Bed {
         }
     }
 
-    pub fn tls(&self, alpn: &[&str]) -> rustls::ClientConfig {
+    pub(crate) fn tls(&self, alpn: &[&str]) -> rustls::ClientConfig {
         client_config(&[&self.cert], alpn)
     }
 
     /// A TLS connection that speaks what it likes.
-    pub async fn connect(&self, alpn: &[&str]) -> TlsStream<TcpStream> {
+    pub(crate) async fn connect(&self, alpn: &[&str]) -> TlsStream<TcpStream> {
         self.connect_from(1, alpn).await
     }
 
     /// The same from another address of this machine.
-    pub async fn connect_from(&self, last: u8, alpn: &[&str]) -> TlsStream<TcpStream> {
+    pub(crate) async fn connect_from(&self, last: u8, alpn: &[&str]) -> TlsStream<TcpStream> {
         let stream = tcp_from(last, self.address).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let connector = tokio_rustls::TlsConnector::from(Arc::new(self.tls(alpn)));
@@ -134,7 +134,7 @@ impl Bed {
     }
 
     /// Sends bytes over TLS and reads until the server closes, at most `wait`.
-    pub async fn raw(&self, bytes: &[u8], wait: Duration) -> String {
+    pub(crate) async fn raw(&self, bytes: &[u8], wait: Duration) -> String {
         let mut stream = self.connect(&["http/1.1"]).await;
         // The server may close while we still write.
         let _ = stream.write_all(bytes).await;
@@ -144,25 +144,25 @@ impl Bed {
     }
 
     /// One request over HTTP/1.1.
-    pub async fn post(&self, path: &str, body: impl Into<Bytes>) -> (u16, Value) {
+    pub(crate) async fn post(&self, path: &str, body: impl Into<Bytes>) -> (u16, Value) {
         let (status, text) = self.send(path, "application/json", body).await;
         (status, serde_json::from_str(&text).unwrap_or(Value::String(text)))
     }
 
-    pub async fn send(&self, path: &str, content_type: &str, body: impl Into<Bytes>) -> (u16, String) {
+    pub(crate) async fn send(&self, path: &str, content_type: &str, body: impl Into<Bytes>) -> (u16, String) {
         let mut client = Client::h1(self).await;
         client.send(path, content_type, body.into()).await
     }
 }
 
 /// A connection from 127.0.0.`last`: of the places one address gets half.
-pub async fn tcp_from(last: u8, to: SocketAddr) -> std::io::Result<TcpStream> {
+pub(crate) async fn tcp_from(last: u8, to: SocketAddr) -> std::io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(([127, 0, 0, last], 0).into())?;
     socket.connect(to).await
 }
 
-pub fn client_config(certs: &[&Cert], alpn: &[&str]) -> rustls::ClientConfig {
+pub(crate) fn client_config(certs: &[&Cert], alpn: &[&str]) -> rustls::ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     for cert in certs {
         roots.add(cert.der.clone()).unwrap();
@@ -178,20 +178,20 @@ pub fn client_config(certs: &[&Cert], alpn: &[&str]) -> rustls::ClientConfig {
 }
 
 /// A connection that is kept.
-pub enum Client {
+pub(crate) enum Client {
     H1(hyper::client::conn::http1::SendRequest<Full<Bytes>>),
     H2(hyper::client::conn::http2::SendRequest<Full<Bytes>>),
 }
 
 impl Client {
-    pub async fn h1(bed: &Bed) -> Self {
+    pub(crate) async fn h1(bed: &Bed) -> Self {
         let io = TokioIo::new(bed.connect(&["http/1.1"]).await);
         let (sender, connection) = hyper::client::conn::http1::handshake(io).await.unwrap();
         tokio::spawn(connection);
         Self::H1(sender)
     }
 
-    pub async fn h2(bed: &Bed) -> Self {
+    pub(crate) async fn h2(bed: &Bed) -> Self {
         let io = TokioIo::new(bed.connect(&["h2"]).await);
         let (sender, connection) =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await.unwrap();
@@ -199,7 +199,7 @@ impl Client {
         Self::H2(sender)
     }
 
-    pub async fn try_send(
+    pub(crate) async fn try_send(
         &mut self,
         path: &str,
         content_type: &str,
@@ -229,13 +229,13 @@ impl Client {
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
 
-    pub async fn send(&mut self, path: &str, content_type: &str, body: Bytes) -> (u16, String) {
+    pub(crate) async fn send(&mut self, path: &str, content_type: &str, body: Bytes) -> (u16, String) {
         self.try_send(path, content_type, body).await.unwrap()
     }
 }
 
 /// A GarageCluster with a pool `fast`.
-pub fn cluster(annotations: Value) -> Value {
+pub(crate) fn cluster(annotations: Value) -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta2",
         "kind": "GarageCluster",
@@ -249,11 +249,11 @@ pub fn cluster(annotations: Value) -> Value {
 }
 
 /// A review of an update of a GarageCluster.
-pub fn update(old: &Value, new: &Value) -> Value {
+pub(crate) fn update(old: &Value, new: &Value) -> Value {
     review("UPDATE", "GarageCluster", "v1beta2", old, new)
 }
 
-pub fn review(operation: &str, kind: &str, version: &str, old: &Value, new: &Value) -> Value {
+pub(crate) fn review(operation: &str, kind: &str, version: &str, old: &Value, new: &Value) -> Value {
     let gvk = json!({"group": "garage.rajsingh.info", "version": version, "kind": kind});
     json!({
         "apiVersion": "admission.k8s.io/v1",
@@ -270,9 +270,9 @@ pub fn review(operation: &str, kind: &str, version: &str, old: &Value, new: &Val
     })
 }
 
-pub const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
+pub(crate) const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 
-pub fn members() -> Fact<Vec<Member>> {
+pub(crate) fn members() -> Fact<Vec<Member>> {
     let id = "0f".repeat(32);
     Fact::Known(
         (1..=3)

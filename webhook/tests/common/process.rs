@@ -18,7 +18,7 @@ use super::{Cert, Facts, certificate, client_config, members};
 const AS_SERVER: &str = "HOLDFAST_SERVES_FOR_TESTS";
 
 /// This very program as a server. Ends with the test.
-pub struct Process {
+pub(crate) struct Process {
     child: Child,
     pub address: SocketAddr,
     cert: Cert,
@@ -26,7 +26,7 @@ pub struct Process {
 
 impl Process {
     /// The program has an ignored test `serves_for_the_other_tests` that calls [`serve`].
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "serves_for_the_other_tests", "--ignored", "--nocapture"])
             .env(AS_SERVER, "1")
@@ -47,23 +47,23 @@ impl Process {
     }
 
     /// A line of `/proc/PID/status` in bytes.
-    pub fn memory(&self, name: &str) -> u64 {
+    pub(crate) fn memory(&self, name: &str) -> u64 {
         let text = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.split_whitespace().next().unwrap().parse::<u64>().unwrap() * 1024
     }
 
-    pub fn tls(&self, alpn: &[&str]) -> Arc<rustls::ClientConfig> {
+    pub(crate) fn tls(&self, alpn: &[&str]) -> Arc<rustls::ClientConfig> {
         Arc::new(client_config(&[&self.cert], alpn))
     }
 
-    pub async fn connect(&self, alpn: &[&str]) -> TlsStream<TcpStream> {
+    pub(crate) async fn connect(&self, alpn: &[&str]) -> TlsStream<TcpStream> {
         let stream = TcpStream::connect(self.address).await.unwrap();
         let connector = tokio_rustls::TlsConnector::from(self.tls(alpn));
         connector.connect(ServerName::try_from("localhost").unwrap(), stream).await.unwrap()
     }
 
-    pub async fn keep(&self) -> hyper::client::conn::http1::SendRequest<Full<Bytes>> {
+    pub(crate) async fn keep(&self) -> hyper::client::conn::http1::SendRequest<Full<Bytes>> {
         let io = TokioIo::new(self.connect(&["http/1.1"]).await);
         let (sender, connection) = hyper::client::conn::http1::handshake(io).await.unwrap();
         tokio::spawn(connection);
@@ -79,7 +79,7 @@ impl Drop for Process {
 }
 
 /// Serves on one thread, as the operator does, if a [`Process`] started this program.
-pub fn serve() {
+pub(crate) fn serve() {
     if std::env::var_os(AS_SERVER).is_none() {
         return;
     }

@@ -255,7 +255,7 @@ impl FactorChange {
 
     /// X9: why this member may not be held or replaced now, with the next step; `None` if it may. Once the change cannot be
     /// withdrawn, a dead member would otherwise block it for good.
-    pub fn bars(&self, member: &str, is_replacement: bool) -> Option<String> {
+    pub(crate) fn bars(&self, member: &str, is_replacement: bool) -> Option<String> {
         let what = self.describe();
         let has_only_copy = || {
             self.evidence.old_copies == Some(1)

@@ -232,7 +232,7 @@ fn words(value: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Reads the value of `unmanaged-nodes` or `lost-nodes`.
-pub fn unmanaged_nodes(value: &str) -> Result<BTreeSet<NodeId>, InvalidRequest> {
+pub(crate) fn unmanaged_nodes(value: &str) -> Result<BTreeSet<NodeId>, InvalidRequest> {
     let read = |word: &str| {
         word.parse().map_err(|reason| InvalidRequest::Segment { value: word.to_owned(), reason })
     };
@@ -240,7 +240,7 @@ pub fn unmanaged_nodes(value: &str) -> Result<BTreeSet<NodeId>, InvalidRequest> 
 }
 
 /// Reads the value of `skip-site`.
-pub fn skipped_sites(value: &str) -> Result<BTreeSet<String>, InvalidRequest> {
+pub(crate) fn skipped_sites(value: &str) -> Result<BTreeSet<String>, InvalidRequest> {
     let read = |word: &str| {
         let code = word.to_ascii_lowercase();
         let digits = code

@@ -138,11 +138,6 @@ impl GarageCluster {
         }
     }
 
-    /// Whether a rebuild is requested and not paused, or a member is in the middle of its turn.
-    pub fn rebuild_under_way(&self) -> bool {
-        self.rebuild().is_under_way()
-    }
-
     /// Whether a turn of the requested rebuild was cancelled, so that no other begins until the rebuild is resumed.
     pub fn has_cancelled_turn(&self) -> bool {
         self.disk_replacement().is_some_and(|turn| {

@@ -245,7 +245,9 @@ fn a_removal_is_refused_until_the_rebuild_is_paused_between_two_turns() {
     assert_refused(&site.edit_last_member(drain()), Rule::V31, "a rolling rebuild is under way");
     let site = site.with(&paused);
     assert_ne!(site.edit_last_member(drain()).rule(), Some(Rule::V31));
-    assert!(site.with(&record(&json!({"current": "site-storage-0"}))).stored().cluster.rebuild_under_way());
+    assert!(
+        site.with(&record(&json!({"current": "site-storage-0"}))).stored().cluster.rebuild().is_under_way()
+    );
 }
 
 #[test]

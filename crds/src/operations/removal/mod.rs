@@ -124,7 +124,7 @@ pub struct RemovedMember {
 impl RemovalPhase {
     /// Whether no other operation may begin. `Cleaning` does not count: it waits for a proof, which a failed member would
     /// prevent until it is replaced.
-    pub const fn is_exclusive(self) -> bool {
+    pub(crate) const fn is_exclusive(self) -> bool {
         matches!(self, Self::Applying | Self::Settling | Self::Moving | Self::Verifying | Self::Stopping)
     }
 

@@ -271,7 +271,7 @@ impl Record {
     }
 
     /// Whether a proof of content can still precede the stop of the member.
-    pub fn may_read_content(&self) -> bool {
+    pub(crate) fn may_read_content(&self) -> bool {
         let steps = if self.successor.is_some() {
             &[Step::NewDisks, Step::Add, Step::Move][..]
         } else {

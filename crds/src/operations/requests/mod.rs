@@ -7,13 +7,14 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
+pub(crate) use self::table::RequestSpec;
+pub use self::table::{Disruptive, RemovalRequestKind, RequestKind};
 use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
 use crate::names::{annotation, h16, meant_annotation};
 use crate::reports::status::Time;
 
 /// Longest `verify-redundancy` token, in characters.
-pub const REQUEST_TOKEN_MAX: usize = 253;
+pub(crate) const REQUEST_TOKEN_MAX: usize = 253;
 
 /// Why an annotation's value is refused. The message names the rule and the value, and gives the correct form. The caller
 /// prefixes it with the annotation's name.

@@ -13,7 +13,7 @@ use crate::operations::replace_disk::{DiskRequest, check_confirmation};
 use crate::reports::status::SpentRequests;
 
 /// Checks the syntax of a value.
-pub type SyntaxCheck = fn(&str) -> Result<(), InvalidRequest>;
+pub(crate) type SyntaxCheck = fn(&str) -> Result<(), InvalidRequest>;
 
 /// How one request is handled.
 #[derive(Debug, Clone, Copy)]

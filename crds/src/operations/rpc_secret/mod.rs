@@ -56,7 +56,7 @@ impl RpcSecretChange {
     }
 
     /// Whether members may still run with the old secret.
-    pub const fn is_exclusive(&self) -> bool {
+    pub(crate) const fn is_exclusive(&self) -> bool {
         matches!(self.phase, RpcSecretPhase::Switching | RpcSecretPhase::Restarting)
     }
 
@@ -68,7 +68,7 @@ impl RpcSecretChange {
 
 impl SpentRequests {
     /// Whether this value of `change-rpc-secret` changes nothing.
-    pub fn is_spent_rpc_secret_change(&self, value: &str) -> bool {
+    pub(crate) fn is_spent_rpc_secret_change(&self, value: &str) -> bool {
         self.rpc_secret_changes.iter().any(|spent| spent == value.trim())
     }
 }

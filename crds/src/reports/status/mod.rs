@@ -217,12 +217,12 @@ impl SpentRequests {
     }
 
     /// Whether this value of `rebuild` rebuilds nothing.
-    pub fn is_spent_rebuild(&self, value: &str) -> bool {
+    pub(crate) fn is_spent_rebuild(&self, value: &str) -> bool {
         self.rebuilds.iter().any(|spent| spent == value.trim())
     }
 
     /// Whether this request replaces no disk.
-    pub fn has_disk_request(&self, request: &crate::operations::replace_disk::DiskRequest) -> bool {
+    pub(crate) fn has_disk_request(&self, request: &crate::operations::replace_disk::DiskRequest) -> bool {
         self.disk_replacements.contains(&request.key())
     }
 

@@ -33,27 +33,29 @@ mod table_tests;
 mod tree;
 mod up;
 
-pub use error::{ConvertError, Problem};
+pub(crate) use error::ConvertError;
+pub use error::Problem;
 use tree::{Fields, Json, fields_at};
 
 /// Carrier: JSON of `spec.gateway` of a v1beta2 object.
-pub const GATEWAY_ANNOTATION: &str = key::V1BETA2_GATEWAY_TIER;
+pub(crate) const GATEWAY_ANNOTATION: &str = key::V1BETA2_GATEWAY_TIER;
 /// Carrier: JSON array of `spec.storage.nodeLocalPools` of a v1beta2 object.
-pub const POOLS_ANNOTATION: &str = key::V1BETA2_NODE_LOCAL_POOLS;
+pub(crate) const POOLS_ANNOTATION: &str = key::V1BETA2_NODE_LOCAL_POOLS;
 /// Marker: comma list that names the carriers in use, beside words of others.
-pub const MARKER_ANNOTATION: &str = key::V1BETA2_ONLY;
+pub(crate) const MARKER_ANNOTATION: &str = key::V1BETA2_ONLY;
 /// Everything else without a place in this version: JSON object of JSON pointers (into the other version) to values.
-pub const CARRIED_ANNOTATION: &str = key::HOLDFAST_CARRIED;
+pub(crate) const CARRIED_ANNOTATION: &str = key::HOLDFAST_CARRIED;
 /// The annotations that conversion writes and consumes.
-pub const RESERVED: [&str; 4] = [GATEWAY_ANNOTATION, POOLS_ANNOTATION, MARKER_ANNOTATION, CARRIED_ANNOTATION];
+pub(crate) const RESERVED: [&str; 4] =
+    [GATEWAY_ANNOTATION, POOLS_ANNOTATION, MARKER_ANNOTATION, CARRIED_ANNOTATION];
 /// The marker's word for [`GATEWAY_ANNOTATION`].
-pub const GATEWAY_WORD: &str = key::GATEWAY_TIER_PRESENT;
+pub(crate) const GATEWAY_WORD: &str = key::GATEWAY_TIER_PRESENT;
 /// The marker's word for [`POOLS_ANNOTATION`].
-pub const POOLS_WORD: &str = key::NODE_LOCAL_POOLS_PRESENT;
+pub(crate) const POOLS_WORD: &str = key::NODE_LOCAL_POOLS_PRESENT;
 
 /// The longest object that is converted, in bytes. The API server takes no request above 3 MiB; and what an object costs
 /// in memory while it is converted is many times its text.
-pub const MAX_OBJECT: usize = 4 << 20;
+pub(crate) const MAX_OBJECT: usize = 4 << 20;
 
 /// Kubernetes' limit for the annotations of an object: bytes of all keys and values. No longer one was written by a
 /// conversion, and what one holds costs many times its text.
@@ -78,7 +80,7 @@ impl Version {
     }
 
     /// The version that an `apiVersion` names, `None` if it is not one that can be converted.
-    pub fn from_api_version(api_version: &str) -> Option<Self> {
+    pub(crate) fn from_api_version(api_version: &str) -> Option<Self> {
         match api_version.strip_prefix(GROUP)?.strip_prefix('/')? {
             "v1beta1" => Some(Self::V1beta1),
             "v1beta2" => Some(Self::V1beta2),

@@ -44,7 +44,7 @@ pub struct ReplicationSpec {
 
 impl ReplicationSpec {
     /// Factor of a spec that does not say it.
-    pub const DEFAULT_FACTOR: i32 = 3;
+    pub(crate) const DEFAULT_FACTOR: i32 = 3;
 
     /// Why a site of this factor and mode needs each of its nodes, in the words that follow both; `None` where it does without
     /// any one of them.
@@ -110,7 +110,7 @@ pub struct NetworkSpec {
 
 impl NetworkSpec {
     /// Garage's RPC timeout where none is written.
-    pub const DEFAULT_RPC_TIMEOUT: Duration = Duration::from_secs(300);
+    pub(crate) const DEFAULT_RPC_TIMEOUT: Duration = Duration::from_secs(300);
 
     /// Garage's RPC timeout as written here, else Garage's default. An unreadable one is an error, never the default: a
     /// quiet period counted from a wrong one proves nothing.

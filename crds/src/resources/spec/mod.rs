@@ -10,17 +10,16 @@ mod layout;
 mod pod;
 
 pub use catch_up::CatchUp;
+pub(crate) use config::{
+    AdminSpec, BlocksSpec, DatabaseSpec, DiscoverySpec, K2vApiSpec, LoggingSpec, NetworkSpec, S3ApiSpec,
+    SecuritySpec, WebApiSpec, WorkersSpec,
+};
 pub use config::{
-    AdminSpec, BlocksSpec, ConsistencyMode, ConsulDiscovery, DatabaseEngine, DatabaseSpec, DiscoverySpec,
-    K2vApiSpec, KubernetesDiscovery, LoggingSpec, NetworkSpec, RefillSpeed, ReplicationSpec, S3ApiSpec,
-    SecretKeyRef, SecuritySpec, ServiceSpec, TlsSpec, WebApiSpec, WorkersSpec, ZoneRedundancyMode,
+    ConsistencyMode, DatabaseEngine, RefillSpeed, ReplicationSpec, SecretKeyRef, ZoneRedundancyMode,
 };
-pub use layout::{
-    ConnectTo, ConnectToClusterRef, DeletionPolicy, DrainSpec, LayoutManagement, LayoutPolicy,
-    MaintenanceSpec, RedundancyVerification, RemoteCluster, RemoteConnection, SiteRole,
-    UnverifiedPeersPolicy, UpdateStrategy, UpdateStrategyType, ZoneFrom,
+pub use layout::{ConnectTo, ConnectToClusterRef, LayoutPolicy, RemoteCluster, SiteRole, UpdateStrategyType};
+pub(crate) use layout::{
+    DeletionPolicy, LayoutManagement, MaintenanceSpec, RedundancyVerification, UpdateStrategy, ZoneFrom,
 };
-pub use pod::{
-    ExtraVolume, HostPathType, LocalSecretRef, PodDisruptionBudgetSpec, PodFields, PvcRetention,
-    PvcRetentionPolicy, VolumeSpec, VolumeType,
-};
+pub use pod::{HostPathType, PodDisruptionBudgetSpec, PodFields, PvcRetention};
+pub(crate) use pod::{LocalSecretRef, PvcRetentionPolicy, VolumeSpec, VolumeType};

@@ -23,11 +23,12 @@ mod tests;
 use admin_token::may_generate_admin_token;
 pub use gateways::gateway_faults;
 pub(crate) use reference::section;
-pub use table::{CLUSTER, NODE};
+pub(crate) use table::CLUSTER;
+pub(crate) use table::NODE;
 
 /// Fields with the same parent that the operator treats alike.
 #[derive(Debug)]
-pub struct Row {
+pub(crate) struct Row {
     /// The paths of the parents below `spec`, as in v1beta2. `[]` stands for each element of a list.
     pub parents: &'static [&'static str],
     /// The names of the fields in each parent.
@@ -38,7 +39,7 @@ pub struct Row {
 
 /// What the operator does with a field.
 #[derive(Debug)]
-pub enum Support {
+pub(crate) enum Support {
     /// It runs the field. The text is a remark for the reference, and may be empty.
     Run(&'static str),
     /// It does not run the field, or some of its values.
@@ -47,7 +48,7 @@ pub enum Support {
 
 /// What the operator does not run of a field.
 #[derive(Debug)]
-pub struct Limit {
+pub(crate) struct Limit {
     /// Which values are affected.
     pub values: Values,
     /// What happens instead, and what the user can do.
@@ -143,7 +144,7 @@ pub fn unsupported(object: &Value) -> Vec<Unsupported> {
 
 impl Row {
     /// The path of each of its fields below `spec`.
-    pub fn paths(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = String> {
         self.parents.iter().flat_map(|parent| {
             let dot = if parent.is_empty() { "" } else { "." };
             self.fields.iter().map(move |field| format!("{parent}{dot}{field}"))

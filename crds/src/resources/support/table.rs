@@ -141,7 +141,7 @@ const JOURNALD: &str =
     "Garage exits without the journal's socket, which its Pod does not have; remove the field";
 
 /// The fields of a GarageCluster, as in v1beta2.
-pub static CLUSTER: &[Row] = &[
+pub(crate) static CLUSTER: &[Row] = &[
     run(TOP, IMAGE),
     run(TOP, &["zone", "defaultNodeTags"]),
     run(&["zoneFrom"], &["nodeLabel"]),
@@ -323,7 +323,7 @@ pub static CLUSTER: &[Row] = &[
 ];
 
 /// The fields of a GarageNode.
-pub static NODE: &[Row] = &[
+pub(crate) static NODE: &[Row] = &[
     run(&["clusterRef"], &["name"]),
     run(TOP, &["zone", "capacity", "tags", "nodeSelector"]),
     run(&["zoneFrom"], &["nodeLabel"]),

@@ -4,7 +4,8 @@
 mod read;
 mod write;
 
-pub use read::{comments, read, read_yaml};
+pub use read::read;
+pub(crate) use read::{comments, read_yaml};
 pub use write::to_yaml;
 
 use std::sync::LazyLock;
@@ -92,7 +93,7 @@ impl Node {
     }
 
     /// A key of a mapping with its value.
-    pub fn member(&self, key: &str) -> Option<(&Name, &Self)> {
+    pub(crate) fn member(&self, key: &str) -> Option<(&Name, &Self)> {
         match &self.data {
             Data::Map(members) => {
                 members.iter().find(|(name, _)| name.text == key).map(|(name, node)| (name, node))
@@ -102,7 +103,7 @@ impl Node {
     }
 
     /// The members of a mapping; none of anything else.
-    pub fn members(&self) -> &[(Name, Self)] {
+    pub(crate) fn members(&self) -> &[(Name, Self)] {
         match &self.data {
             Data::Map(members) => members,
             _ => &[],
@@ -110,7 +111,7 @@ impl Node {
     }
 
     /// The elements of a list; none of anything else.
-    pub fn elements(&self) -> &[Self] {
+    pub(crate) fn elements(&self) -> &[Self] {
         match &self.data {
             Data::List(elements) => elements,
             _ => &[],
@@ -137,7 +138,7 @@ impl Node {
     }
 
     /// What it is, in words.
-    pub fn type_name(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         match &self.data {
             Data::Scalar(Value::Null) => "null",
             Data::Scalar(Value::Bool(_)) => "a boolean",
@@ -150,7 +151,7 @@ impl Node {
 }
 
 /// Whether Flux or envsubst puts something into a text before it is applied: `${NAME}`, also with a default, or `$NAME`.
-pub fn has_placeholder(text: &str) -> bool {
+pub(crate) fn has_placeholder(text: &str) -> bool {
     static PLACEHOLDER: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r"\$([A-Za-z_]|\{[A-Za-z_][A-Za-z0-9_]*[^}]*\})").ok());
     text.contains('$') && PLACEHOLDER.as_ref().is_some_and(|placeholder| placeholder.is_match(text))

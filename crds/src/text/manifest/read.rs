@@ -98,7 +98,7 @@ fn no_space(text: &str, at: usize, line: usize) -> String {
 }
 
 /// Reads a YAML stream. Documents without content are left out.
-pub fn read_yaml(text: &str) -> Vec<Document<'_>> {
+pub(crate) fn read_yaml(text: &str) -> Vec<Document<'_>> {
     let mut options = Options::default();
     options.emit_comments = false;
     options.flow_nesting_limit = MAX_NESTING;
@@ -153,7 +153,7 @@ pub fn read_yaml(text: &str) -> Vec<Document<'_>> {
 }
 
 /// How many comments a YAML text has.
-pub fn comments(text: &str) -> usize {
+pub(crate) fn comments(text: &str) -> usize {
     let mut options = Options::default();
     options.emit_comments = true;
     Parser::new_from_str_with_options(text, options)

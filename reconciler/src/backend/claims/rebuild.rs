@@ -36,7 +36,7 @@ fn has_outdated_template(set: &StatefulSet, volume: &str, wanted: &ClaimSpec) ->
 
 /// Whether the operator is about to recreate this StatefulSet, because its member is out of service and its claim templates, which
 /// cannot be changed, have the class or the size from before the rebuild.
-pub fn awaits_new_templates(cluster: &GarageCluster, set: &StatefulSet, wanted: &Volumes) -> bool {
+pub(crate) fn awaits_new_templates(cluster: &GarageCluster, set: &StatefulSet, wanted: &Volumes) -> bool {
     let is_out = cluster.service().is_some_and(|maintenance| {
         maintenance.phase == ServicePhase::OutOfService && maintenance.garage_node == set.metadata.name
     });

@@ -184,7 +184,7 @@ pub(super) fn claim(
 }
 
 /// The empty claim that the operator would create for the member with this StatefulSet and this UID of its GarageNode.
-pub fn empty_claim(workload: &StatefulSet, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
+pub(crate) fn empty_claim(workload: &StatefulSet, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
     let labels = workload.metadata.labels.iter().flatten().map(|(key, value)| (key.clone(), json!(value)));
     claim_body(labels.collect(), uid, name, wanted)
 }

@@ -43,7 +43,7 @@ pub(crate) fn absent(
 }
 
 /// Whether a declared pool has no Node for a member: none of that name, or one that it does not select.
-pub fn is_gone(site: &Site, members: &Members<'_>, member: &MemberName) -> bool {
+pub(crate) fn is_gone(site: &Site, members: &Members<'_>, member: &MemberName) -> bool {
     let mut pools = site.pools.iter();
     // The pools select too many Nodes, so no member was evaluated.
     !(members.all.contains_key(member) || members.stopped && members.all.is_empty())
@@ -53,7 +53,7 @@ pub fn is_gone(site: &Site, members: &Members<'_>, member: &MemberName) -> bool 
 }
 
 /// Why the pools do not activate a member, as their condition says it. `None` if nothing blocks the activation.
-pub fn blocked(
+pub(crate) fn blocked(
     site: &Site,
     members: &Members<'_>,
     problems: &[Problem],

@@ -15,7 +15,7 @@ use crate::site::members::record::Record;
 use crate::site::problem::Problem;
 
 /// Keeps each pool as it runs if its spec would move its members to other disks, and reports that.
-pub fn keep(
+pub(crate) fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
     records: &BTreeMap<MemberName, Record>,

@@ -12,14 +12,14 @@ use super::membership::{Member, Members};
 use crate::act::{Action, PatchBuilder};
 use crate::site::desired::model::Site;
 use crate::site::pods;
-pub use crate::site::pods::{is_gated, target_node};
+pub(crate) use crate::site::pods::{is_gated, target_node};
 use crate::site::pods::{is_pool_pod, pod_patch};
 use crate::site::problem::Problem;
 use crate::site::updates::{image, running_config, upgrade};
 use crate::site::{Input, SitePlan};
 
 /// Whether the Pod's controller is exactly this DaemonSet.
-pub fn is_owned_by(pod: &Pod, daemon_set: &DaemonSet) -> bool {
+pub(crate) fn is_owned_by(pod: &Pod, daemon_set: &DaemonSet) -> bool {
     daemon_set.metadata.uid.is_some()
         && pod.owner_references().iter().any(|owner| {
             owner.controller == Some(true) && Some(&owner.uid) == daemon_set.metadata.uid.as_ref()
@@ -34,7 +34,7 @@ fn is_over(pod: &Pod) -> bool {
 }
 
 /// Removes scheduling gates, and records the Node on scheduled Pods.
-pub fn plan(
+pub(crate) fn plan(
     site: &Site,
     members: &Members<'_>,
     input: &Input<'_>,
@@ -87,7 +87,7 @@ pub fn plan(
 }
 
 /// Whether the Pod was made from the DaemonSet's template as it is now.
-pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
+pub(crate) fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
     // A DaemonSet that was created again counts its templates from the beginning.
     let creator =
         member.daemon_set.filter(|set| set.metadata.creation_timestamp <= pod.metadata.creation_timestamp);

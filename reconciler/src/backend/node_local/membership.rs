@@ -16,21 +16,21 @@ use kube::core::{Selector, SelectorExt};
 use super::{gate, records, unscheduled};
 use crate::act::{Action, PatchBuilder, Target};
 use crate::site::desired::model::{Pool, Site};
-pub use crate::site::members::member::Process;
+pub(crate) use crate::site::members::member::Process;
 use crate::site::members::member::{self, Recorded, list};
 use crate::site::members::record::Record;
 use crate::site::members::{identity, removed};
-pub use crate::site::pods::is_pool_pod;
+pub(crate) use crate::site::pods::is_pool_pod;
 use crate::site::problem::Problem;
 use crate::site::{Input, SitePlan};
 
 /// Most Nodes that the pools of a cluster may select.
-pub const MEMBER_LIMIT: usize = 255;
+pub(crate) const MEMBER_LIMIT: usize = 255;
 /// Most pools of a cluster.
-pub const POOL_LIMIT: usize = 32;
+pub(crate) const POOL_LIMIT: usize = 32;
 
 /// The pool members of a site, by name.
-pub struct Members<'a> {
+pub(crate) struct Members<'a> {
     /// Every selected member.
     pub all: BTreeMap<MemberName, Member<'a>>,
     /// Two records of an identity differ, so neither membership nor the layout is changed.
@@ -43,7 +43,7 @@ pub struct Members<'a> {
 
 /// One selected Node of a pool and all that is known of it.
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub struct Member<'a> {
+pub(crate) struct Member<'a> {
     /// Pool and Node.
     pub pair: MemberName,
     /// The pool.
@@ -82,17 +82,17 @@ pub struct Member<'a> {
 
 impl Member<'_> {
     /// The value of the activation label on the Node.
-    pub fn label(&self, site: &Site) -> Option<&str> {
+    pub(crate) fn label(&self, site: &Site) -> Option<&str> {
         self.node.labels().get(&site.id.activation_label(&self.pool.name)).map(String::as_str)
     }
 
     /// Whether the Node carries the current token.
-    pub fn is_active(&self, site: &Site) -> bool {
+    pub(crate) fn is_active(&self, site: &Site) -> bool {
         self.token.is_some() && self.label(site) == self.token.as_deref()
     }
 
     /// The identity that its process reports, unless that contradicts a record.
-    pub fn identity(&self) -> Option<NodeId> {
+    pub(crate) fn identity(&self) -> Option<NodeId> {
         let id = self.process.as_ref()?.id?;
         self.recorded.is_none_or(|recorded| recorded == id).then_some(id)
     }
@@ -100,7 +100,7 @@ impl Member<'_> {
 
 impl<'a> Members<'a> {
     /// Reads the selected Nodes and their records, and reports every contradiction.
-    pub fn read(
+    pub(crate) fn read(
         site: &'a Site,
         input: &Input<'a>,
         records: &'a BTreeMap<MemberName, Record>,
@@ -354,7 +354,7 @@ impl<'a> Members<'a> {
     }
 
     /// Activation, gates and records of the members.
-    pub fn plan(
+    pub(crate) fn plan(
         &self,
         site: &Site,
         input: &Input<'_>,
@@ -498,7 +498,7 @@ impl<'a> Member<'a> {
     }
 
     /// Whether the operator changes nothing about it. A member under replacement does not count, because it must keep running.
-    pub fn is_left_alone(&self) -> bool {
+    pub(crate) fn is_left_alone(&self) -> bool {
         self.skipped && !self.replacing
     }
 
@@ -562,7 +562,7 @@ impl<'a> Member<'a> {
 
 /// The current token is the annotation, not the one derived from the UID, because garage-operator derives another after a
 /// removal. If the annotation was removed, the token is the one that selects the Pods: any other would stop them all.
-pub fn token_of(daemon_set: &DaemonSet) -> String {
+pub(crate) fn token_of(daemon_set: &DaemonSet) -> String {
     let annotated = daemon_set.annotations().get(names::annotation::workload::ACTIVATION_VALUE);
     let selected = || {
         let template = daemon_set.spec.as_ref()?.template.spec.as_ref()?;

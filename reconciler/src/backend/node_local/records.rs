@@ -16,7 +16,7 @@ use crate::site::render::labels;
 use crate::site::resources::owners;
 
 /// Every record of the member's identity, with the name of the record (N9).
-pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'static str, NodeId)> {
+pub(crate) fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'static str, NodeId)> {
     let record = member.record;
     let mut all: Vec<(&'static str, NodeId)> = [
         ("identity annotation", member.identity_annotation),
@@ -44,18 +44,18 @@ fn role_by_tags(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<N
 
 /// The member's zone: the Node's label where the spec names one, else `spec.zone`, else `default`.
 /// `None`: the label is missing and there is no `spec.zone` to fall back on.
-pub fn zone(site: &Site, member: &Member<'_>) -> Option<String> {
+pub(crate) fn zone(site: &Site, member: &Member<'_>) -> Option<String> {
     identity::zone_of(&site.zone, site.zone_from.as_deref(), Some(member.node))
 }
 
 /// The stable RPC address of a member, where the pool has a template for it.
-pub fn public_address(site: &Site, member: &Member<'_>) -> Option<String> {
+pub(crate) fn public_address(site: &Site, member: &Member<'_>) -> Option<String> {
     let template = member.pool.rpc_public_addr_template.as_ref()?;
     Some(identity::with_port(site, template.replace("{nodeName}", member.node_name.as_str())))
 }
 
 /// The identity that the Node's records should name: the recorded one, or else the one that has the member's role.
-pub fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
+pub(crate) fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
     let core = input.observation.garage.core.as_ref().ok();
     // N123: on a new Kubernetes, the tags of a role say only where its disk was before.
     let is_of_this_cluster = |id: &NodeId| {
@@ -72,7 +72,7 @@ pub fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
 }
 
 /// Creates the member's GarageNode once its Pod is scheduled, and updates it afterwards. The pin follows the Node's records.
-pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
+pub(crate) fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
     let labels = json!({
         label::CLUSTER: site.id.name,
         label::TIER: label::TIER_STORAGE,
@@ -147,7 +147,7 @@ fn spec(site: &Site, member: &Member<'_>, zone: &str) -> Value {
 }
 
 /// The role that a member should have.
-pub fn desired(site: &Site, member: &Member<'_>) -> Option<Role> {
+pub(crate) fn desired(site: &Site, member: &Member<'_>) -> Option<Role> {
     let address = public_address(site, member);
     Some(Role {
         zone: zone(site, member)?,

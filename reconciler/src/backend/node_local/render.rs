@@ -10,10 +10,16 @@ use crate::site::render::labels;
 use crate::site::render::pod::{self, Mounted, Parts, Volumes};
 
 /// Where the marker of volume `V` is mounted: `<this>/V`.
-pub const MARKERS: &str = "/var/run/garage-volume-markers";
+pub(crate) const MARKERS: &str = "/var/run/garage-volume-markers";
 
 /// Renders a pool's DaemonSet with this activation token.
-pub fn daemon_set(site: &Site, pool: &Pool, config: &MemberConfig, secrets: &Mounted, token: &str) -> Object {
+pub(crate) fn daemon_set(
+    site: &Site,
+    pool: &Pool,
+    config: &MemberConfig,
+    secrets: &Mounted,
+    token: &str,
+) -> Object {
     let id = &site.id;
     let activation_label = id.activation_label(&pool.name);
     let labels = labels::pool(id, &pool.name);

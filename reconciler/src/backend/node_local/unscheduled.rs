@@ -17,7 +17,7 @@ const BORNE: [&str; 6] = [
 ];
 
 /// The cause and the next step, if known. `refused` has the API server's messages.
-pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String> {
+pub(crate) fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String> {
     let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let tolerations = pod.and_then(|pod| pod.tolerations.as_deref()).unwrap_or_default();
     let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());

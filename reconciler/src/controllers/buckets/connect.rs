@@ -137,8 +137,7 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
         vec![handle_client(shared, &there, to).await?]
     } else {
         let members = admin_clients(&shared.context, &there.namespace, &there.name).await;
-        let members = members.map_err(|error| Failure::cluster(format!("{there}: {error}")))?;
-        members.into_iter().map(|member| member.client).collect()
+        members.map_err(|error| Failure::cluster(format!("{there}: {error}")))?
     };
     let (mut why, mut best) = (String::new(), None);
     for (index, client) in clients.iter().enumerate() {

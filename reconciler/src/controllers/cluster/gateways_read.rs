@@ -242,11 +242,7 @@ async fn clients(shared: &Shared, to: &ConnectTo, view: &mut KubernetesView) -> 
     if let Some(target) = to.cluster_ref.as_ref().filter(|it| !has_url(to) && is_dns_subdomain(&it.name)) {
         let members =
             admin_clients(&shared.context, &view.cluster.namespace().unwrap_or_default(), &target.name).await;
-        return Ok(members
-            .map_err(|error| not_observed(&format!("{}: {error}", target.name)))?
-            .into_iter()
-            .map(|it| it.client)
-            .collect());
+        return members.map_err(|error| not_observed(&format!("{}: {error}", target.name)));
     }
     let name = to.admin_token_secret_ref.as_ref().map(|it| it.name.clone());
     read_secrets(shared, view, name.iter().cloned().collect()).await.map_err(|why| not_observed(&why))?;

@@ -46,7 +46,7 @@ pub(super) struct Memory {
 
 impl Memory {
     /// Detects that another writer changed the operator's status fields while this process leads.
-    pub fn notice_another_hand(&mut self, raw: &Value, now: Timestamp) {
+    pub(crate) fn notice_another_hand(&mut self, raw: &Value, now: Timestamp) {
         if status::was_changed_by_another(self.last.as_ref(), &raw["status"]) {
             tracing::warn!(
                 "another writer changed status.redundancy.verification or status.nodeLocalService; pausing \
@@ -56,12 +56,12 @@ impl Memory {
         }
     }
 
-    pub fn may_not_act(&self, now: Timestamp) -> bool {
+    pub(crate) fn may_not_act(&self, now: Timestamp) -> bool {
         self.guards.barred(now).is_some()
     }
 
     /// Takes over what a decision leaves for the next one.
-    pub fn keep(&mut self, decision: &Decision, now: Timestamp) {
+    pub(crate) fn keep(&mut self, decision: &Decision, now: Timestamp) {
         let site = &decision.plans.site;
         self.pool.seen.clone_from(&site.seen);
         self.pool.requests.clone_from(&site.requests);

@@ -25,7 +25,7 @@ use crate::decision::last_edit::keep_dormant;
 pub(super) const UNREAD: &str = "the GarageCluster could not be read from the API server";
 
 /// A GarageCluster, live.
-pub struct Live {
+pub(crate) struct Live {
     /// As stored: what a status write is compared with.
     pub raw: Value,
     /// As typed.
@@ -36,7 +36,7 @@ pub struct Live {
 
 impl Live {
     /// Whether `fresh` is the same object, with the same values of the requests that `operation` depends on.
-    pub fn has_same_requests(&self, fresh: &Self, operation: Disruptive) -> bool {
+    pub(crate) fn has_same_requests(&self, fresh: &Self, operation: Disruptive) -> bool {
         let mut requests = RequestKind::all().filter(|kind| kind.spec().reread_before.contains(&operation));
         fresh.cluster.metadata.uid == self.cluster.metadata.uid
             && requests
@@ -45,7 +45,7 @@ impl Live {
 }
 
 /// What is stored under its name.
-pub enum Stored {
+pub(crate) enum Stored {
     /// Nothing any more.
     Gone,
     /// A GarageCluster.
@@ -55,7 +55,7 @@ pub enum Stored {
 }
 
 /// Reads it; `None` when it is gone.
-pub async fn live(client: &Client, namespace: &str, name: &str) -> Result<Option<Live>, Error> {
+pub(crate) async fn live(client: &Client, namespace: &str, name: &str) -> Result<Option<Live>, Error> {
     match stored(client, namespace, name).await? {
         Stored::Gone => Ok(None),
         Stored::Whole(live) => Ok(Some(live)),
@@ -64,7 +64,7 @@ pub async fn live(client: &Client, namespace: &str, name: &str) -> Result<Option
 }
 
 /// What is wrong with one that cannot be read, and what to do.
-pub fn unreadable(field: &str) -> String {
+pub(crate) fn unreadable(field: &str) -> String {
     format!(
         "this release does not support the value of the field {field}: install a release that does, or \
          change the field"
@@ -72,7 +72,7 @@ pub fn unreadable(field: &str) -> String {
 }
 
 /// Reads what there is.
-pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stored, Error> {
+pub(crate) async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stored, Error> {
     let unread = |cause: Cause| Error::Load(format!("{UNREAD}: {cause}"));
     let path = GarageCluster::url_path(&(), Some(namespace));
     let read = async {
@@ -104,6 +104,6 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
 }
 
 /// The cluster as the target of an action or an Event.
-pub fn target(cluster: &GarageCluster) -> Target {
+pub(crate) fn target(cluster: &GarageCluster) -> Target {
     Target::namespaced(Kind::GarageCluster, &cluster.namespace().unwrap_or_default(), &cluster.name_any())
 }

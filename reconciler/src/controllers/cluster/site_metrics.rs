@@ -27,7 +27,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(namespace: &str, cluster: &str) -> Self {
+    pub(crate) fn new(namespace: &str, cluster: &str) -> Self {
         Self { namespace: namespace.to_owned(), cluster: cluster.to_owned() }
     }
 }

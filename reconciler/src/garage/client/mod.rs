@@ -26,9 +26,10 @@ use super::error::Error;
 use super::secret::Secret;
 use super::url::AdminUrl;
 
-pub use self::cluster::Connected;
 pub(crate) use self::federation::Dialed;
-pub use self::layout::{Preview, PreviewRefusal, SkippedDeadNodes};
+pub use self::layout::Preview;
+#[cfg(test)]
+pub(crate) use self::layout::PreviewRefusal;
 pub(crate) use self::node::Snapshot;
 pub use self::saving::{is_saving, saved};
 pub use self::transport::{Deadlines, Http};
@@ -100,12 +101,12 @@ impl Client {
     }
 
     /// The base URL.
-    pub const fn url(&self) -> &AdminUrl {
+    pub(crate) const fn url(&self) -> &AdminUrl {
         &self.url
     }
 
     /// The address. Its IP is unspecified if the URL has a host name.
-    pub const fn address(&self) -> SocketAddr {
+    pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
 
@@ -121,7 +122,7 @@ impl Client {
     }
 
     /// Admin API calls made through this client and its clones.
-    pub fn calls(&self) -> u32 {
+    pub(crate) fn calls(&self) -> u32 {
         self.calls.load(Ordering::Relaxed)
     }
 

@@ -26,7 +26,7 @@ pub(crate) enum Snapshot {
 
 impl Client {
     /// `GetNodeInfo`.
-    pub async fn node_info(&self, nodes: Nodes) -> Result<Multi<NodeInfo>, Error> {
+    pub(crate) async fn node_info(&self, nodes: Nodes) -> Result<Multi<NodeInfo>, Error> {
         let body = self.get(&format!("GetNodeInfo?node={nodes}")).await?;
         wire::multi(&body, wire::node_info).map(Multi)
     }
@@ -63,7 +63,7 @@ impl Client {
 
     /// The process's failed calls to other nodes and its client requests since its start, from `/metrics`. `token` is sent only
     /// if given: most sites leave the page open, and the admin token is not meant for it.
-    pub async fn metrics(&self, token: Option<&Secret>) -> Result<(FailedCalls, Requests), Error> {
+    pub(crate) async fn metrics(&self, token: Option<&Secret>) -> Result<(FailedCalls, Requests), Error> {
         let page = self.metrics_page(token).await?;
         Ok((FailedCalls::read(&page).ok_or(Error::Malformed)?, metrics::requests(&page)))
     }
@@ -84,17 +84,8 @@ impl Client {
         Ok(date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp())))
     }
 
-    /// `CreateMetadataSnapshot` on one node. Returns when the snapshot is complete. Garage rejects a concurrent one.
-    pub async fn snapshot_metadata(&self, node: NodeId) -> Result<(), Error> {
-        match self.request_snapshot(node).await? {
-            Snapshot::Complete => Ok(()),
-            Snapshot::Continues => Err(Error::Node(Silence::TimedOut)),
-            Snapshot::Locked => Err(Error::Node(Silence::Failed)),
-        }
-    }
-
-    /// The same call, telling a snapshot that is still being written from one that failed. Ask the node's own process: through
-    /// another node, a timeout may also mean that the request never arrived.
+    /// `CreateMetadataSnapshot` on one node. It tells a snapshot that is still being written from one that failed. Ask the node's
+    /// own process: through another node, a timeout may also mean that the request never arrived.
     pub(crate) async fn request_snapshot(&self, node: NodeId) -> Result<Snapshot, Error> {
         let path = format!("CreateMetadataSnapshot?node={node}");
         let body = self.call(Method::POST, &path, None::<&()>, SNAPSHOT_DEADLINE).await?;

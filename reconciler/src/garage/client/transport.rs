@@ -113,7 +113,7 @@ impl Http {
     }
 
     /// The deadlines.
-    pub const fn deadlines(&self) -> Deadlines {
+    pub(crate) const fn deadlines(&self) -> Deadlines {
         self.deadlines
     }
 }

@@ -75,7 +75,7 @@ impl Client {
     }
 
     /// Sends a command to the scrub worker of one node. Only its state shows whether the command had an effect.
-    pub async fn scrub(&self, node: NodeId, command: ScrubCommand) -> Result<(), Error> {
+    pub(crate) async fn scrub(&self, node: NodeId, command: ScrubCommand) -> Result<(), Error> {
         let command = match command {
             ScrubCommand::Start => "start",
             ScrubCommand::Cancel => "cancel",

@@ -20,7 +20,7 @@ struct MultiAnswer<V> {
 }
 
 /// Parses a multi-node response. A malformed value or a duplicate entry affects only that node, which gets [`Silence::Failed`].
-pub fn multi<T>(
+pub(crate) fn multi<T>(
     body: &[u8],
     read: impl Fn(&str) -> Result<T, Error>,
 ) -> Result<BTreeMap<NodeId, Result<T, Silence>>, Error> {
@@ -29,7 +29,7 @@ pub fn multi<T>(
 }
 
 /// Whether a node refused `CreateMetadataSnapshot` because it is writing another one. Garage has no error code for that.
-pub fn is_snapshot_locked(body: &[u8], node: NodeId) -> Result<bool, Error> {
+pub(crate) fn is_snapshot_locked(body: &[u8], node: NodeId) -> Result<bool, Error> {
     let answer: MultiAnswer<Box<RawValue>> = json(body)?;
     let mut errors = answer.error.0.into_iter();
     Ok(errors
@@ -107,7 +107,7 @@ fn worker_state(state: &serde_json::Value) -> WorkerState {
 }
 
 /// One node's workers, in the order of their IDs. The same ID twice is a contradiction.
-pub fn workers(value: &str) -> Result<Vec<Worker>, Error> {
+pub(crate) fn workers(value: &str) -> Result<Vec<Worker>, Error> {
     let mut workers: Vec<Worker> = json::<Vec<WorkerAnswer>>(value.as_bytes())?
         .into_iter()
         .map(|w| Worker {
@@ -138,13 +138,15 @@ pub fn workers(value: &str) -> Result<Vec<Worker>, Error> {
 // ---- ListBlockErrors
 
 /// Counts each node's block errors while streaming, with bounded memory.
-pub fn block_errors(answer: impl Read) -> Result<BTreeMap<NodeId, Result<BlockErrors, Silence>>, Error> {
+pub(crate) fn block_errors(
+    answer: impl Read,
+) -> Result<BTreeMap<NodeId, Result<BlockErrors, Silence>>, Error> {
     let answer: MultiAnswer<Counted> = serde_json::from_reader(answer).map_err(|_| Error::Malformed)?;
     Ok(by_node(answer, |Counted(list)| list))
 }
 
 /// The hashes of all blocks that one node lists as missing.
-pub fn missing_hashes(value: &str) -> Result<BTreeSet<String>, Error> {
+pub(crate) fn missing_hashes(value: &str) -> Result<BTreeSet<String>, Error> {
     let entries: Vec<&RawValue> = serde_json::from_str(value).map_err(|_| Error::Malformed)?;
     let missing =
         |entry: &RawValue| block_error(entry.get()).map(|block| block.is_missing().then_some(block.hash));
@@ -240,7 +242,7 @@ pub struct NodeInfo {
 }
 
 /// One node's `GetNodeInfo`.
-pub fn node_info(value: &str) -> Result<NodeInfo, Error> {
+pub(crate) fn node_info(value: &str) -> Result<NodeInfo, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct NodeInfoAnswer {
@@ -258,12 +260,12 @@ pub fn node_info(value: &str) -> Result<NodeInfo, Error> {
 }
 
 /// One node's worker variables.
-pub fn variables(value: &str) -> Result<BTreeMap<String, String>, Error> {
+pub(crate) fn variables(value: &str) -> Result<BTreeMap<String, String>, Error> {
     json(value.as_bytes())
 }
 
 /// One node's answer to a changed worker variable: the variable and the value it has now.
-pub fn variable_set(value: &str) -> Result<(String, String), Error> {
+pub(crate) fn variable_set(value: &str) -> Result<(String, String), Error> {
     #[derive(Deserialize)]
     struct Set {
         variable: String,

@@ -53,13 +53,13 @@ pub struct Step {
 
 impl Step {
     /// Whether the next reconciliation should follow soon: a node has yet to finish its scrub, or the last one just did.
-    pub fn is_active(&self, now: Time) -> bool {
+    pub(crate) fn is_active(&self, now: Time) -> bool {
         self.record.as_ref().is_some_and(|record| record.scrubbed_at.is_none_or(|at| at == now))
     }
 }
 
 /// The proof of redundancy that must follow the scrubs. It finds the corrupt blocks that no other node could replace.
-pub fn due(token: Option<&str>, record: Option<&ContentProof>, now: Time) -> Option<Due> {
+pub(crate) fn due(token: Option<&str>, record: Option<&ContentProof>, now: Time) -> Option<Due> {
     let record = record.filter(|it| it.completed_at.is_none() && Some(it.request_token.as_str()) == token)?;
     Some(Due { since: record.scrubbed_at.filter(|at| *at <= now)?, trigger: Trigger::Content })
 }

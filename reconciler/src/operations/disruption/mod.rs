@@ -38,7 +38,7 @@ use crate::site::members::identity;
 
 /// The Kubernetes Node under a storage node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Machine {
+pub(crate) struct Machine {
     /// Its name.
     pub name: String,
     /// Its kubelet is reporting, and the Node is Ready.
@@ -49,7 +49,7 @@ pub struct Machine {
 
 /// The inputs of [`step`], in addition to those of the proof.
 #[derive(Debug)]
-pub struct Input<'a> {
+pub(crate) struct Input<'a> {
     /// The current observation, or what failed to respond.
     pub facts: Result<&'a Facts<'a>, &'a str>,
     /// The machine of each storage node of this site.
@@ -68,11 +68,11 @@ pub struct Input<'a> {
 const NOT_COORDINATED: &str = ". Other sites are not coordinated and may allow a disruption at the same time, so take only one node of the whole federation down";
 
 /// `DisruptionAllowed`.
-pub type Condition = conditions::Condition<Reason>;
+pub(crate) type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct DisruptionDecision {
+pub(crate) struct DisruptionDecision {
     /// The next `status.disruption`.
     pub record: Option<Disruption>,
     /// `DisruptionAllowed`.
@@ -83,7 +83,8 @@ pub struct DisruptionDecision {
 
 impl DisruptionDecision {
     /// Whether one more node may go down.
-    pub fn is_allowed(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_allowed(&self) -> bool {
         self.condition.is_true()
     }
 }
@@ -243,7 +244,7 @@ pub fn no_spare(cluster: &GarageCluster) -> Option<String> {
 }
 
 /// The machine of each storage node of this site, by its GarageNode and by the process that answered.
-pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, Machine> {
+pub(crate) fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, Machine> {
     let members = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let recorded = members
         .filter(|node| node.spec.external.is_none())
@@ -267,6 +268,6 @@ pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId
 
 /// Whether a reconcile must read each node's own view and counters. A third node cannot see a broken link between two
 /// others, and only the sender of a write knows immediately which node missed it.
-pub fn needs_peer_views(cluster: &GarageCluster) -> bool {
+pub(crate) fn needs_peer_views(cluster: &GarageCluster) -> bool {
     cluster.spec.storage.is_some() && cluster.spec.connect_to.is_none() && no_spare(cluster).is_none()
 }

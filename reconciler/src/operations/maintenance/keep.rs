@@ -13,7 +13,7 @@ use crate::act::{Action, FIELD_MANAGER, Kind, Target};
 
 /// H18: makes the operator a second owner of the requests that Flux would remove; `None` if there are none. A request from Git is
 /// not changed, so that removing it there ends it.
-pub fn keep(cluster: &GarageCluster, stored: &Value) -> Option<Action> {
+pub(crate) fn keep(cluster: &GarageCluster, stored: &Value) -> Option<Action> {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.clone()).unwrap_or_default();
     let protected = RequestKind::all().filter(|kind| kind.spec().protect_from_flux);
     let value_of = |kind: RequestKind| cluster.annotation(kind.key());

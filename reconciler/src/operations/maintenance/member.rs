@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-pub use crate::backend::live::LiveObjects;
+pub(crate) use crate::backend::live::LiveObjects;
 use crate::backend::{self, SiteState};
 use crate::observe::Observation;
 use crate::operations::proof;

@@ -31,7 +31,7 @@ use crate::site::runtime::disk_check;
 
 pub use crate::operations::maintenance::member::Input;
 use hold::Annotation;
-pub use keep::keep;
+pub(crate) use keep::keep;
 pub(crate) use requests::is_new;
 use requests::{Requests, spent};
 
@@ -40,7 +40,7 @@ pub(crate) type Check = Result<(), String>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct ServiceStep {
+pub(crate) struct ServiceStep {
     /// The next `status.nodeLocalService`; `None` removes it.
     pub service: Option<NodeLocalService>,
     /// The next `status.spentRequests`.
@@ -59,7 +59,7 @@ pub struct ServiceStep {
 
 impl ServiceStep {
     /// The conditions by type; `None` removes one.
-    pub fn conditions(&self) -> [(ConditionType, Option<&Condition>); 2] {
+    pub(crate) fn conditions(&self) -> [(ConditionType, Option<&Condition>); 2] {
         [
             (ConditionType::NodeLocalOutOfService, self.out_of_service.as_ref()),
             (ConditionType::NodeLocalIdentityReplaced, self.identity_replaced.as_ref()),
@@ -68,7 +68,7 @@ impl ServiceStep {
 }
 
 /// The member of the operation in progress, or else of the current request.
-pub fn subject(cluster: &GarageCluster) -> Option<MemberName> {
+pub(crate) fn subject(cluster: &GarageCluster) -> Option<MemberName> {
     let maintenance = cluster.service();
     if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.is_under_way()) {
         return maintenance.member_name();
@@ -87,7 +87,7 @@ pub fn subject(cluster: &GarageCluster) -> Option<MemberName> {
 }
 
 /// The member whose Node and Pods a reconcile reads live: the [`subject`], or its successor.
-pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
+pub(crate) fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
     let member = subject(cluster)?;
     let maintenance = cluster
         .service()
@@ -98,7 +98,7 @@ pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
 /// H10: the member that must not be started, from the intent to stop it until its release. If the record was lost, it is the
 /// member that the annotation names, as long as that is stopped. A hold that only waits keeps no member down: one that has run
 /// since the request is started again.
-pub fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
+pub(crate) fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
     let cluster = &kubernetes.cluster;
     let maintenance = cluster.service();
     if let Some(maintenance) = maintenance.filter(|maintenance| maintenance.phase != Phase::Waiting) {
@@ -127,7 +127,7 @@ fn released_before(maintenance: &NodeLocalService) -> Option<NodeLocalService> {
 }
 
 /// Plans one reconcile of the hold or of the replacement.
-pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
+pub(crate) fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     let cluster = &input.observation.kubernetes.cluster;
     // The removal of a dead member ends its released hold, which would otherwise start it again.
     let removed = cluster.removal_under_way().map(|removal| &removal.member);

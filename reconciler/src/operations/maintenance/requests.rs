@@ -56,7 +56,7 @@ impl Requests {
 }
 
 /// H16: the requests that no longer have an effect, as the status records them.
-pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
+pub(crate) fn spent(kubernetes: &KubernetesView) -> SpentRequests {
     let cluster = &kubernetes.cluster;
     let recorded = cluster.status.as_ref().and_then(|status| status.spent_requests.clone());
     let mut spent = recorded.unwrap_or_default();

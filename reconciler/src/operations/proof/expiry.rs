@@ -5,7 +5,7 @@ use holdfast_crds::reports::status::{NodeStage, Phase, Redundancy, Time, Trigger
 use super::turns::Evaluation;
 
 /// Seconds without progress after which a proof starts again. Its total duration has no limit.
-pub const EXPIRES_AFTER: i64 = 24 * 3600;
+pub(crate) const EXPIRES_AFTER: i64 = 24 * 3600;
 
 /// Whether an unfinished proof has scans, and has made no progress for too long to rely on them.
 pub fn has_expired(status: &Redundancy, now: Time) -> bool {

@@ -249,7 +249,7 @@ impl<'a> Facts<'a> {
     }
 
     /// A node's facts.
-    pub fn node(&self, id: NodeId) -> Option<&NodeFacts> {
+    pub(crate) fn node(&self, id: NodeId) -> Option<&NodeFacts> {
         self.nodes.get(&id)
     }
 
@@ -259,28 +259,28 @@ impl<'a> Facts<'a> {
     }
 
     /// Whether it responded directly in this reconcile, regardless of which peers see it up.
-    pub fn answers(&self, id: NodeId) -> bool {
+    pub(crate) fn answers(&self, id: NodeId) -> bool {
         self.garage.peer_views.as_ref().is_some_and(|views| matches!(views.get(&id), Some(Ok(_))))
     }
 
     /// Whether it reports.
-    pub fn reporting(&self, id: NodeId) -> bool {
+    pub(crate) fn reporting(&self, id: NodeId) -> bool {
         self.node(id).is_some_and(|n| n.reporting)
     }
 
     /// Its workers, where it reports.
-    pub fn workers(&self, id: NodeId) -> Option<&Workers> {
+    pub(crate) fn workers(&self, id: NodeId) -> Option<&Workers> {
         self.node(id).filter(|n| n.reporting).and_then(|n| n.workers.as_ref())
     }
 
     /// Storage nodes of other sites.
-    pub fn remote(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn remote(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.storage.difference(&self.local).copied()
     }
 
     /// The nodes that a sync on `node` may have missed in this reconcile, including `node` if it was not fully observed.
     /// `None` if no node was missed.
-    pub fn missed_by(&self, node: NodeId) -> Option<BTreeSet<NodeId>> {
+    pub(crate) fn missed_by(&self, node: NodeId) -> Option<BTreeSet<NodeId>> {
         let mut missed: BTreeSet<NodeId> = self
             .storage
             .iter()
@@ -303,7 +303,7 @@ impl<'a> Facts<'a> {
 
     /// Whether all evaluated nodes are up, according to one node's counts. Garage also counts the member that is out of
     /// service, and without it no partition has all its nodes.
-    pub fn is_whole(&self, health: &Health) -> bool {
+    pub(crate) fn is_whole(&self, health: &Health) -> bool {
         match self.without {
             None => {
                 health.storage_nodes_up >= health.storage_nodes
@@ -318,38 +318,38 @@ impl<'a> Facts<'a> {
 
     /// The member that is out of service, if the write quorum needs it, as with factor 2. Garage syncs tables with that
     /// quorum, so every sync among the others then ends with an error.
-    pub fn quorum_needs(&self) -> Option<NodeId> {
+    pub(crate) fn quorum_needs(&self) -> Option<NodeId> {
         let health = &self.core.health;
         let others = || self.storage.iter().all(|id| self.up(*id));
         self.without.filter(|_| health.partitions_quorum < health.partitions && others())
     }
 
     /// Blocks in error on local nodes.
-    pub fn local_block_errors(&self) -> Lacking {
+    pub(crate) fn local_block_errors(&self) -> Lacking {
         evaluate::lacking(self.local.iter().filter_map(|id| self.garage.block_errors.get(id)?.as_ref().ok()))
     }
 
     /// Names the peer with which most of a node's table syncs have failed since it started. Empty if unknown.
-    pub fn failed_with(&self, node: NodeId) -> String {
+    pub(crate) fn failed_with(&self, node: NodeId) -> String {
         let peer = self.garage.sync_rpc_peers.get(&node);
         peer.map(|peer| format!(", most with node {}", peer.short())).unwrap_or_default()
     }
 
     /// The seconds after which a missing block is reported, counted from the arrival of its reference on a local node.
-    pub fn quiet_period(&self, timings: &Timings) -> i64 {
+    pub(crate) fn quiet_period(&self, timings: &Timings) -> i64 {
         let spec = self.site.rpc_timeout.map_or(timings.rpc_timeout, seconds_up);
         let own = |id| self.garage.rpc_timeouts.get(id).map_or(spec, |timeout| seconds_up(*timeout));
         timings.quiet_period(self.local.iter().map(own).max().unwrap_or(spec))
     }
 
     /// Whether status, layout and history report the same version.
-    pub fn snapshots_agree(&self) -> bool {
+    pub(crate) fn snapshots_agree(&self) -> bool {
         let version = self.core.layout.version;
         self.core.status_layout_version == version && self.core.history.current == version
     }
 
     /// Whether this site follows another's layout.
-    pub fn follower(&self) -> bool {
+    pub(crate) fn follower(&self) -> bool {
         self.site.site_role == SiteRole::Follower
     }
 }

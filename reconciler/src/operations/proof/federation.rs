@@ -68,7 +68,7 @@ pub(super) fn observe(f: &Facts<'_>, previous: Option<&Redundancy>, t: &Timings)
 }
 
 /// The hold-down of this site, in seconds.
-pub fn hold_down(uid: &str, follower: bool, t: &Timings) -> i64 {
+pub(crate) fn hold_down(uid: &str, follower: bool, t: &Timings) -> i64 {
     if !follower {
         return t.hold_down;
     }

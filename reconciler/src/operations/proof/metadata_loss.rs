@@ -181,7 +181,7 @@ fn finding(record: &DatabaseRecord, loss: &SuspectedLoss, disk: Option<Partition
 }
 
 /// Whether a blocks repair that was decided on `decided` may still be launched, given what the node reports just before (P39).
-pub fn is_same_database(decided: Option<&Database>, now: Option<&Database>) -> bool {
+pub(crate) fn is_same_database(decided: Option<&Database>, now: Option<&Database>) -> bool {
     match (decided.filter(|database| database.engine.is_some()), now) {
         (Some(then), Some(now)) => {
             then.engine == now.engine && !is_far_below(signed(now.sizes.blocks), signed(then.sizes.blocks))

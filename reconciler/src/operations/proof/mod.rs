@@ -50,21 +50,27 @@ use holdfast_crds::reports::status::{Phase, Redundancy, Time, Verification};
 
 pub use condition::Condition;
 pub(crate) use databases::is_emptied;
-pub use expiry::{EXPIRES_AFTER, has_expired};
-pub use facts::{Facts, NodeFacts};
-pub use federation::hold_down;
+#[cfg(test)]
+pub(crate) use expiry::EXPIRES_AFTER;
+pub use expiry::has_expired;
+pub use facts::Facts;
+pub(crate) use facts::NodeFacts;
+#[cfg(test)]
+pub(crate) use federation::hold_down;
 pub use launch::{LaunchOutcome, after_launch};
 pub(crate) use losses::{OTHER_SIZE, resized};
-pub use merge::{Merged, merge};
-pub use metadata_loss::is_same_database;
+pub(crate) use merge::Merged;
+pub(crate) use merge::merge;
+pub(crate) use metadata_loss::is_same_database;
 pub use next_look::next_look;
 pub(crate) use rollback::has_fallen;
-pub use site::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
+pub use site::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
+pub(crate) use site::{Due, Maintenance};
 pub use spent::Spent;
-pub use timings::{GARAGE_START_SYNC_SECONDS, Timings};
-pub use topology::{Difference, difference, topology_hash};
+pub use timings::Timings;
+pub(crate) use topology::{Difference, difference, topology_hash};
 pub(crate) use turns::MAX_LAUNCHES;
-pub use workers::{REPAIRED_TABLES, Repair, Resync, Tables, Workers};
+pub use workers::{REPAIRED_TABLES, Repair, Tables, Workers};
 
 use crate::act::Action;
 use crate::observe::{FailedReads, GarageView};
@@ -93,7 +99,7 @@ pub struct ProofDecision {
 
 /// Whether the next reconcile must ask each local storage node for its own view: while a proof is active, in `Partial`,
 /// which may launch a retry, and while a federated site is verified (P21). Other reconciles do not ask.
-pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
+pub(crate) fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
     let verification = status.and_then(|r| r.verification.as_ref());
     if site.needed_since.is_some() || site.due.is_some_and(|due| due.is_open(verification)) {
         return true;
@@ -108,13 +114,13 @@ pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
 
 /// Whether the next reconcile must read the nodes' metrics pages. They show missed writes immediately, so both a running and
 /// a completed proof depend on them.
-pub fn needs_metrics(site: &Site, status: Option<&Redundancy>) -> bool {
+pub(crate) fn needs_metrics(site: &Site, status: Option<&Redundancy>) -> bool {
     let phase = status.and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     phase == Some(Phase::Verified) || needs_peer_views(site, status)
 }
 
 /// Whether the next reconcile must ask for the nodes' databases (O22). Otherwise their sizes are followed from the metrics pages.
-pub fn needs_databases(site: &Site, status: Option<&Redundancy>) -> bool {
+pub(crate) fn needs_databases(site: &Site, status: Option<&Redundancy>) -> bool {
     let records = status.map_or(&[][..], |r| &r.databases);
     let is_complete = |record: &DatabaseRecord| {
         record.suspected_loss.is_none() && record.intact.as_ref().is_some_and(|state| state.engine.is_some())

@@ -116,12 +116,12 @@ impl Default for Timings {
     }
 }
 
-/// Seconds after its start at which a Garage process begins a full sync of its own.
-pub const GARAGE_START_SYNC_SECONDS: i64 = 20;
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Seconds after its start at which a Garage process begins a full sync of its own.
+    const GARAGE_START_SYNC_SECONDS: i64 = 20;
 
     #[test]
     fn the_gap_between_clean_observations_is_longer_than_garages_own_start_up_sync_takes_to_begin() {

@@ -7,7 +7,7 @@ use crate::observe::{Layout, ZoneRedundancy};
 /// The hash of a layout: the first 32 hex characters cover the storage node IDs alone, the last 32 also
 /// zone and capacity of each and the layout's parameters. `None` while no role is a storage role.
 /// Tags and gateways do not count.
-pub fn topology_hash(layout: &Layout) -> Option<String> {
+pub(crate) fn topology_hash(layout: &Layout) -> Option<String> {
     let mut ids = Sha256::new();
     let mut roles = Sha256::new();
     let mut any = false;
@@ -33,7 +33,7 @@ pub fn topology_hash(layout: &Layout) -> Option<String> {
 }
 
 /// The layout's hash as garage-operator computes it. A hash that it left in the status is accepted as a baseline.
-pub fn of_the_full_operator(layout: &Layout) -> String {
+pub(crate) fn of_the_full_operator(layout: &Layout) -> String {
     let (mut ids, mut roles) = (Sha256::new(), Sha256::new());
     for (id, role) in layout.roles.iter().filter(|(_, role)| role.is_storage()) {
         ids.update(format!("{id}\n"));
@@ -45,7 +45,7 @@ pub fn of_the_full_operator(layout: &Layout) -> String {
 
 /// What differs between two hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Difference {
+pub(crate) enum Difference {
     /// The set of storage nodes.
     Nodes,
     /// A zone, a capacity or the parameters.
@@ -53,7 +53,7 @@ pub enum Difference {
 }
 
 /// Compares a recorded hash with the current one.
-pub fn difference(old: &str, new: &str) -> Option<Difference> {
+pub(crate) fn difference(old: &str, new: &str) -> Option<Difference> {
     if old == new {
         None
     } else if old.get(..32) == new.get(..32) {

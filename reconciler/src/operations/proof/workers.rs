@@ -43,7 +43,7 @@ pub struct Tables {
 
 impl Tables {
     /// The errors of all five sync workers, plus the write errors.
-    pub fn all_errors(&self) -> i64 {
+    pub(crate) fn all_errors(&self) -> i64 {
         self.errors.iter().fold(self.write_errors, |sum, n| sum.saturating_add(*n))
     }
 }
@@ -73,6 +73,7 @@ pub struct Resync {
     pub persistent_errors: Vec<(i64, Option<i64>)>,
     /// Queue of the deferred worker: `None` where it does not exist (before 2.5.0), `Some(None)` where it
     /// shows no number or fails.
+    #[allow(clippy::option_option, reason = "a missing worker differs from a missing number")]
     pub deferred: Option<Option<i64>>,
 }
 
@@ -84,7 +85,7 @@ impl Resync {
 
     /// Whether the deferred queue is short enough to be flushed within seconds. Under write load it is never empty, because
     /// every added or removed reference goes through it.
-    pub fn deferred_flows(&self) -> bool {
+    pub(crate) fn deferred_flows(&self) -> bool {
         self.deferred.is_none_or(|queue| queue.is_some_and(|queue| queue <= DEFERRED_BATCH))
     }
 
@@ -159,18 +160,18 @@ impl Workers {
     }
 
     /// A `Block repair worker` that is not done, whoever started it.
-    pub fn running_repair(&self) -> Option<&Repair> {
+    pub(crate) fn running_repair(&self) -> Option<&Repair> {
         self.repairs.iter().find(|r| !r.done)
     }
 
     /// The `Block repair worker`s with an ID above a baseline.
-    pub fn repairs_above(&self, baseline: i64) -> impl Iterator<Item = &Repair> {
+    pub(crate) fn repairs_above(&self, baseline: i64) -> impl Iterator<Item = &Repair> {
         self.repairs.iter().filter(move |r| r.id > baseline)
     }
 
     /// Whether the process still has this `Block repair worker`: gone, or its ID under another name, is a
     /// restart.
-    pub fn has_repair(&self, id: i64) -> bool {
+    pub(crate) fn has_repair(&self, id: i64) -> bool {
         self.repairs.iter().any(|r| r.id == id)
     }
 }

@@ -46,12 +46,12 @@ impl Action {
     }
 
     /// Whether the replacement continues without it.
-    pub const fn is_optional(&self) -> bool {
+    pub(crate) const fn is_optional(&self) -> bool {
         matches!(self, Self::Mark(..))
     }
 
     /// What it does, after "may not". The first word is the label of `actions_total`.
-    pub fn words(&self) -> String {
+    pub(crate) fn words(&self) -> String {
         match self {
             Self::Retain(volume) => {
                 format!("patch PersistentVolume {volume} to have the reclaim policy Retain")

@@ -157,7 +157,7 @@ fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
 }
 
 /// A hold that a GitOps tool applies would return after its release.
-pub fn held_from_git(site: &Site) -> Option<String> {
+pub(crate) fn held_from_git(site: &Site) -> Option<String> {
     let (key, manager) = [key::OUT_OF_SERVICE, key::REPLACE_DISK]
         .into_iter()
         .find_map(|key| Some((key, writers::applied_by(&site.cluster, key)?)))?;
@@ -168,7 +168,7 @@ pub fn held_from_git(site: &Site) -> Option<String> {
 }
 
 /// Checks the flags of a plan against the Nodes. `target` is the Node that `--to-node` names, if that exists.
-pub fn check_nodes(
+pub(crate) fn check_nodes(
     site: &Site,
     record: &Record,
     machine: Machine,
@@ -327,7 +327,7 @@ pub fn cancellation(site: &Site, record: &Record, now: Time) -> (Record, String)
 }
 
 /// Whether the member still has its identity, and is in the hold during which its disks are changed.
-pub fn is_same_hold(site: &Site, record: &Record) -> bool {
+pub(crate) fn is_same_hold(site: &Site, record: &Record) -> bool {
     !has_another_identity(site, record)
         && record.hold_started_at.is_none_or(|at| {
             case::hold_of(site, &record.member).is_some_and(|hold| hold.started_at == Some(at))
@@ -335,6 +335,6 @@ pub fn is_same_hold(site: &Site, record: &Record) -> bool {
 }
 
 /// Whether the member's GarageNode records another identity than the one with which the replacement began.
-pub fn has_another_identity(site: &Site, record: &Record) -> bool {
+pub(crate) fn has_another_identity(site: &Site, record: &Record) -> bool {
     site.record_of(&record.member).and_then(GarageNode::node_id).is_some_and(|id| id != record.identity)
 }

@@ -55,12 +55,12 @@ impl Fault {
 }
 
 /// Whether its peers see a member.
-pub fn is_connected(node: &GarageNode) -> bool {
+pub(crate) fn is_connected(node: &GarageNode) -> bool {
     node.status.as_ref().is_some_and(|status| status.connected)
 }
 
 /// The record of a hold of this member.
-pub fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
+pub(crate) fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
     site.cluster
         .service()
         .filter(|maintenance| maintenance.is_hold() && maintenance.member_name().as_ref() == Some(member))
@@ -79,7 +79,7 @@ pub fn node_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s str> {
 }
 
 /// Another member with a role that is down.
-pub fn other_down(site: &Site, member: &MemberName) -> Option<MemberName> {
+pub(crate) fn other_down(site: &Site, member: &MemberName) -> Option<MemberName> {
     site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout)).find_map(
         |node| {
             let other = node.member().filter(|other| other != member)?;

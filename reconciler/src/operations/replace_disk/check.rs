@@ -11,10 +11,10 @@ use super::helper_pod::{self, State};
 use crate::site_requests::{Error, Site};
 
 /// The name of its container.
-pub const CONTAINER: &str = helper_pod::spec::CONTAINER;
+pub(crate) const CONTAINER: &str = helper_pod::spec::CONTAINER;
 
 /// On claims it is the name that `replace-claims` uses, so that only one of them works on a member.
-pub fn name(record: &Record) -> String {
+pub(crate) fn name(record: &Record) -> String {
     helper_pod::name(&record.member.to_string())
 }
 
@@ -24,7 +24,7 @@ fn stamp_key() -> String {
 
 /// The Pod with this spec. Its result counts only for what `subject` describes, which it records as a digest. Its own spec cannot show
 /// that, because admission may change it.
-pub fn pod(site: &Site, name: &str, spec: &Value, subject: &Value) -> Result<Pod, Error> {
+pub(crate) fn pod(site: &Site, name: &str, spec: &Value, subject: &Value) -> Result<Pod, Error> {
     let mut pod = helper_pod::spec::pod(name, spec)?;
     pod.annotations_mut().insert(stamp_key(), hex::encode(&Sha256::digest(subject.to_string())[..8]));
     // A Pod that outlived its site could run during a later hold.
@@ -33,7 +33,7 @@ pub fn pod(site: &Site, name: &str, spec: &Value, subject: &Value) -> Result<Pod
 }
 
 /// The state of the task of `wanted`. A Pod with another task does not count.
-pub fn state(pod: Option<&Pod>, wanted: Option<&Pod>) -> State {
+pub(crate) fn state(pod: Option<&Pod>, wanted: Option<&Pod>) -> State {
     let stamp = |pod: &Pod| pod.annotations().get(&stamp_key()).cloned();
     State::of(pod.filter(|pod| wanted.is_some_and(|wanted| stamp(pod) == stamp(wanted))), CONTAINER)
 }

@@ -28,7 +28,8 @@ mod turn;
 use holdfast_crds::reports::status::Time;
 
 pub use self::action::Action;
-pub use self::decision::{Decision, Work};
+pub(crate) use self::decision::Decision;
+pub use self::decision::Work;
 pub(crate) use self::decision::{has_work, plan};
 pub(crate) use self::inquiry::{Found, Inquiry, Pending};
 use crate::site_requests::{Api, Error, Site};

@@ -29,7 +29,7 @@ fn with(mut plan: Plan, record: &Record) -> Plan {
 }
 
 /// Requests a proof. One that is running is used instead, unless it is to be restarted.
-pub fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<Plan, Error> {
+pub(crate) fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<Plan, Error> {
     let record = record.with(|it| it.verified_before = site.cluster.verified_at());
     if !restart && request::running_proof(site).is_some() {
         return Ok(store(Some(&record)));
@@ -43,37 +43,37 @@ pub fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<
 }
 
 /// Requests a proof of content, with a token by which the replacement recognizes it.
-pub fn content(site: &Site, record: &Record) -> Result<Plan, Error> {
+pub(crate) fn content(site: &Site, record: &Record) -> Result<Plan, Error> {
     let record = record.with(|it| it.verified_before = site.cluster.verified_at());
     Ok(with(crate::site_requests::content::request(site, true, record.started_at.timestamp())?, &record))
 }
 
 /// Requests the hold.
-pub fn hold(site: &Site, record: &Record) -> Result<Plan, Error> {
+pub(crate) fn hold(site: &Site, record: &Record) -> Result<Plan, Error> {
     let plan = if record.unverified { request::hold_unverified } else { request::hold };
     Ok(with(plan(site, &record.member.to_string())?, record))
 }
 
 /// Ends the hold of the member, if it has one.
-pub fn release(site: &Site, record: &Record) -> Result<Plan, Error> {
+pub(crate) fn release(site: &Site, record: &Record) -> Result<Plan, Error> {
     if is_held(site, record) { Ok(with(request::release(site)?, record)) } else { Ok(store(Some(record))) }
 }
 
 /// The member's GarageNode may be gone with its Node, so the request is not derived from it.
-pub fn replace(site: &Site, record: &Record) -> Result<Plan, Error> {
+pub(crate) fn replace(site: &Site, record: &Record) -> Result<Plan, Error> {
     let change = Change::one(key::REPLACE_IDENTITY, Some(record.replacement().to_string()));
     Ok(with(request::plan(site, change, String::new(), String::new())?, record))
 }
 
 /// Withdraws the replacement of the identity and stores the record; `None` if it is not requested, or can no longer be withdrawn.
-pub fn withdraw(site: &Site, record: &Record) -> Option<Plan> {
+pub(crate) fn withdraw(site: &Site, record: &Record) -> Option<Plan> {
     let is_open = request::requested_replacement(site)? == record.replacement()
         && !request::is_completed(site, &record.replacement());
     request::withdraw(site, RequestKind::Replace).ok().filter(|_| is_open).map(|plan| with(plan, record))
 }
 
 /// Whether a hold of the member is requested.
-pub fn is_held(site: &Site, record: &Record) -> bool {
+pub(crate) fn is_held(site: &Site, record: &Record) -> bool {
     site.cluster.annotation(key::OUT_OF_SERVICE).is_some_and(|held| held == record.member.to_string())
         && !is_spent(&site.cluster, key::OUT_OF_SERVICE)
 }

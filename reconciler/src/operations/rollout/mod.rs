@@ -19,10 +19,11 @@ use holdfast_crds::reports::conditions::{self, OldTokenReason, RolloutReason as 
 use holdfast_crds::reports::status::Time;
 
 use crate::act::{Action, Kind, Target};
-pub use restart::Restart;
+pub(crate) use restart::Restart;
 pub(crate) use snapshots::{Attempt, next_snapshot, snapshot_completed_at};
-pub use snapshots::{Copied, Pending, Space, Upgrade};
-pub use tokens::{OldToken, Tokens};
+pub(crate) use snapshots::{Copied, Upgrade};
+pub(crate) use snapshots::{Pending, Space};
+pub(crate) use tokens::{OldToken, Tokens};
 
 /// This many seconds after a Pod was to be deleted, no request from that time is still in flight.
 const DELETED_WITHIN: i64 = 30;
@@ -36,7 +37,7 @@ const SOON: Duration = Duration::from_secs(5);
 /// What a rollout knows about a selected member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub struct Member {
+pub(crate) struct Member {
     /// Its name.
     pub pair: MemberName,
     /// Its Pod, unless that is terminating.
@@ -59,7 +60,7 @@ pub struct Member {
 
 /// A Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodName {
+pub(crate) struct PodName {
     /// Its name.
     pub name: String,
     /// Its UID.
@@ -68,7 +69,7 @@ pub struct PodName {
 
 /// What the site's plan reports for a rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pools {
+pub(crate) struct Pools {
     /// The members; `None` while the workloads do not match the spec yet, or their state is unknown.
     pub members: Option<Vec<Member>>,
     /// What of the spec is not taken, and what to do.
@@ -89,7 +90,7 @@ pub struct Pools {
 
 /// The Pod that `status.memberRollout` names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NamedPod {
+pub(crate) enum NamedPod {
     /// It is gone, or on its way out.
     Gone,
     /// The cache shows it, which may be behind.
@@ -101,7 +102,7 @@ pub enum NamedPod {
 
 /// An operation that an administrator requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct First {
+pub(crate) struct First {
     /// What it is.
     pub what: String,
     /// A member is out for it, or its identity moves.
@@ -112,7 +113,7 @@ pub struct First {
 
 /// What [`step`] decides from.
 #[derive(Debug)]
-pub struct Facts<'a> {
+pub(crate) struct Facts<'a> {
     /// Now.
     pub now: Time,
     /// `metadata.generation`.
@@ -139,11 +140,11 @@ pub struct Facts<'a> {
 }
 
 /// `StorageRolloutReady`.
-pub type Condition = conditions::Condition<Reason>;
+pub(crate) type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RolloutDecision {
+pub(crate) struct RolloutDecision {
     /// The next `status.memberRollout`.
     pub record: MemberRollout,
     /// `StorageRolloutReady`.
@@ -160,7 +161,7 @@ pub struct RolloutDecision {
 
 impl RolloutDecision {
     /// The deletion as an action.
-    pub fn action(&self, namespace: &str) -> Option<Action> {
+    pub(crate) fn action(&self, namespace: &str) -> Option<Action> {
         let pod = self.delete.as_ref()?;
         let target = Target::namespaced(Kind::Pod, namespace, &pod.name);
         Some(Action::Delete { target, uid: pod.uid.clone(), dry_run: false })
@@ -169,14 +170,14 @@ impl RolloutDecision {
 
 /// Whether it is time to ask the API server about the Pod that was to be deleted. Either the deletion was lost, or the cache is
 /// stale.
-pub fn is_overdue(record: &MemberRollout, now: Time) -> bool {
+pub(crate) fn is_overdue(record: &MemberRollout, now: Time) -> bool {
     let deleting = record.member.as_ref().filter(|member| member.phase == Phase::Deleting);
     // A begin in the future means that the clock went back.
     deleting.is_some_and(|member| !(0..=DELETED_WITHIN).contains(&now.seconds_since(member.since)))
 }
 
 /// N32: plans one reconcile of a rollout. `previous` is `status.memberRollout` as it was read.
-pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecision {
+pub(crate) fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecision {
     let mut record = previous.cloned().unwrap_or_default();
     if previous.is_none() || facts.observed_generation > Some(record.observed_generation) {
         // A difference that predates the first observation is not rolled out automatically.

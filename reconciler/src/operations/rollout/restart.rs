@@ -16,7 +16,7 @@ const IMMINENT: Duration = Duration::from_secs(30);
 
 /// A request for a restart, and the Pods that it may apply to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Restart {
+pub(crate) struct Restart {
     /// The annotation; `None` if it is absent or empty.
     pub(crate) request: Option<Result<RestartRequest, InvalidRequest>>,
     /// When the Pod of each member was created.

@@ -28,7 +28,7 @@ const EXPIRED: i64 = 24 * 3600;
 
 /// The change of Garage's version, as the pools see it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Upgrade {
+pub(crate) struct Upgrade {
     /// The image that the spec asks for and that is kept out of a Pod template.
     pub withheld: Option<String>,
     /// The members with data that have yet to start the version that the spec asks for.
@@ -37,7 +37,7 @@ pub struct Upgrade {
 
 /// A member that has yet to start another Garage version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pending {
+pub(crate) struct Pending {
     /// Pool and Node.
     pub pair: MemberName,
     /// Its recorded identity.
@@ -58,7 +58,7 @@ pub struct Pending {
 
 /// The directory of a member's snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Space {
+pub(crate) enum Space {
     /// It is on one of the member's disks, which has enough free space.
     Enough,
     /// That disk lacks this many bytes.
@@ -71,7 +71,7 @@ pub enum Space {
 
 /// The state of the latest snapshot request to one process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Copied {
+pub(crate) enum Copied {
     /// The request is in flight.
     Making,
     /// Garage reported success.

@@ -17,7 +17,7 @@ const NAMED: usize = 5;
 
 /// The tokens of a site.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tokens {
+pub(crate) struct Tokens {
     /// A keyed digest of the tokens in the source Secrets.
     pub digest: String,
     /// The Pods that have other tokens.
@@ -30,7 +30,7 @@ pub struct Tokens {
 
 /// A Pod with an old token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OldToken {
+pub(crate) struct OldToken {
     /// Its name.
     pub pod: String,
     /// Its member; `None` for any other Pod of the site, such as a gateway.

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 /// Whether `found` has everything that `wanted` says. The API server adds defaults, so keys that only
 /// `found` has do not count; lists are compared element by element, in order and in number. Quantities
 /// are compared by amount (the API server rewrites `1000m` to `1`).
-pub fn covers(found: &Value, wanted: &Value) -> bool {
+pub(crate) fn covers(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
         (Value::Object(found), Value::Object(wanted)) => {
             wanted.iter().all(|(key, value)| match found.get(key) {
@@ -25,7 +25,7 @@ pub fn covers(found: &Value, wanted: &Value) -> bool {
 
 /// Whether `found` has everything of `wanted` and no other keys (labels, annotations, selectors: the API
 /// server adds none).
-pub fn same_map(found: Option<&Value>, wanted: Option<&Value>) -> bool {
+pub(crate) fn same_map(found: Option<&Value>, wanted: Option<&Value>) -> bool {
     let size = |value: Option<&Value>| value.and_then(Value::as_object).map_or(0, serde_json::Map::len);
     size(found) == size(wanted)
         && match (found, wanted) {
@@ -35,7 +35,7 @@ pub fn same_map(found: Option<&Value>, wanted: Option<&Value>) -> bool {
 }
 
 /// Whether `found` has every entry of `wanted`, a map of user-defined strings in which an empty value is significant.
-pub fn has_texts(found: &Value, wanted: &Value) -> bool {
+pub(crate) fn has_texts(found: &Value, wanted: &Value) -> bool {
     wanted.as_object().is_none_or(|wanted| wanted.iter().all(|(key, value)| found.get(key) == Some(value)))
 }
 
@@ -72,7 +72,7 @@ fn is_amounts(key: &str) -> bool {
 }
 
 /// Whether two quantities are the same amount, in whatever notation.
-pub fn same_amount(one: &str, other: &str) -> bool {
+pub(crate) fn same_amount(one: &str, other: &str) -> bool {
     one == other || amount(one).is_some_and(|one| Some(one) == amount(other))
 }
 

@@ -1,8 +1,8 @@
 //! The desired state: the validated spec, and its comparison with existing objects.
 
-pub mod compare;
+pub(crate) mod compare;
 mod garage_config;
-pub mod model;
-pub mod spec;
+pub(crate) mod model;
+pub(crate) mod spec;
 pub(crate) mod template;
-pub mod toml;
+pub(crate) mod toml;

@@ -40,7 +40,7 @@ impl Default for Settings {
 
 /// What happens to a layout file with another replication factor before Garage starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LayoutSwitch {
+pub(crate) enum LayoutSwitch {
     /// It is kept under another name.
     SetAside,
     /// The kept one takes its place.
@@ -50,7 +50,7 @@ pub enum LayoutSwitch {
 /// A site that the operator runs.
 #[derive(Debug, Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent setting")]
-pub struct Site {
+pub(crate) struct Site {
     /// Who it is.
     pub id: ClusterId,
     /// `metadata.generation`.
@@ -59,8 +59,6 @@ pub struct Site {
     pub pools: Vec<Pool>,
     /// The members on claims, by the names of their GarageNodes.
     pub(crate) claims: Vec<OnClaims>,
-    /// Always empty: the operator runs every tier.
-    pub not_managed: Vec<&'static str>,
     /// The spec gives it a role in a federation, or names other sites.
     pub(crate) is_federated: bool,
     /// The members learn an address for a gateway that outlasts its Pod.
@@ -125,7 +123,7 @@ pub(crate) struct EngineChooser {
 
 /// Which Garage is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AskedImage {
+pub(crate) enum AskedImage {
     /// `spec.image`.
     Named(String),
     /// `spec.imageRepository`, with the tag of this release.
@@ -136,7 +134,7 @@ pub enum AskedImage {
 
 impl AskedImage {
     /// As it was asked for.
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         let (Self::Named(image) | Self::From(image) | Self::Default(image)) = self;
         image
     }
@@ -144,7 +142,7 @@ impl AskedImage {
 
 /// One node-local pool.
 #[derive(Debug, Clone)]
-pub struct Pool {
+pub(crate) struct Pool {
     /// Its name.
     pub name: PoolName,
     /// Which Nodes.
@@ -175,14 +173,14 @@ pub struct Pool {
 
 impl Pool {
     /// All directories on the Node.
-    pub fn host_paths(&self) -> Vec<String> {
+    pub(crate) fn host_paths(&self) -> Vec<String> {
         std::iter::once(self.disks.metadata_host_path.clone())
             .chain(self.disks.data_paths().iter().map(|path| path.host_path.clone()))
             .collect()
     }
 
     /// The metadata directory.
-    pub fn metadata(&self) -> Volume {
+    pub(crate) fn metadata(&self) -> Volume {
         Volume {
             name: "metadata".to_owned(),
             mount: "/data/metadata".to_owned(),
@@ -192,7 +190,7 @@ impl Pool {
     }
 
     /// Per volume name its directory and whether it has a marker, metadata first.
-    pub fn volumes(&self) -> Vec<Volume> {
+    pub(crate) fn volumes(&self) -> Vec<Volume> {
         let mut all = vec![self.metadata()];
         for (index, path) in self.disks.data_paths().iter().enumerate() {
             all.push(Volume {
@@ -206,7 +204,7 @@ impl Pool {
     }
 
     /// The marker files that the administrator makes, one for each `Directory`.
-    pub fn markers(&self) -> Vec<String> {
+    pub(crate) fn markers(&self) -> Vec<String> {
         self.volumes().iter().filter(|v| v.has_marker()).map(Volume::marker).collect()
     }
 }
@@ -311,7 +309,7 @@ impl Site {
 
 /// One directory of a pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Volume {
+pub(crate) struct Volume {
     /// Name of the volume in the Pod.
     pub name: String,
     /// Where the Pod sees it.
@@ -324,19 +322,19 @@ pub struct Volume {
 
 impl Volume {
     /// Whether a marker guards it (N7).
-    pub fn has_marker(&self) -> bool {
+    pub(crate) fn has_marker(&self) -> bool {
         self.host_path_type == "Directory"
     }
 
     /// The marker's path on the Node.
-    pub fn marker(&self) -> String {
+    pub(crate) fn marker(&self) -> String {
         format!("{}/.garage-volume-id", self.host_path.trim_end_matches('/'))
     }
 }
 
 /// A pool's `podTemplate`, in the API's own shapes.
 #[derive(Debug, Clone, Default)]
-pub struct PodTemplate {
+pub(crate) struct PodTemplate {
     /// `podLabels`.
     pub labels: BTreeMap<String, String>,
     /// `podAnnotations`.
@@ -369,7 +367,7 @@ pub struct PodTemplate {
 
 /// Ports of the processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ports {
+pub(crate) struct Ports {
     /// RPC between the nodes.
     pub rpc: u16,
     /// S3.
@@ -384,7 +382,7 @@ pub struct Ports {
 
 /// `spec.logging`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Logging {
+pub(crate) struct Logging {
     /// `RUST_LOG`.
     pub level: Option<String>,
     /// `GARAGE_LOG_TO_SYSLOG`.
@@ -395,7 +393,7 @@ pub struct Logging {
 
 /// `spec.network.service`.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct ServiceInput {
+pub(crate) struct ServiceInput {
     /// `type`.
     pub service_type: Option<String>,
     /// `labels`.
@@ -408,7 +406,7 @@ pub struct ServiceInput {
 
 /// A key of a Secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SecretKey {
+pub(crate) struct SecretKey {
     /// Name of the Secret, in the cluster's namespace.
     pub name: String,
     /// The key.
@@ -417,7 +415,7 @@ pub struct SecretKey {
 
 /// Where the secrets come from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SecretSources {
+pub(crate) struct SecretSources {
     /// `network.rpcSecretRef`.
     pub rpc: Option<SecretKey>,
     /// `admin.adminTokenSecretRef`.
@@ -430,7 +428,7 @@ pub struct SecretSources {
 
 /// The settings in garage.toml other than the data directories, in file order. `None` omits the line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TomlInput {
+pub(crate) struct TomlInput {
     /// `db_engine`.
     pub db_engine: String,
     /// Lines after `db_engine`: TOML key and value as written.

@@ -22,14 +22,14 @@ use super::model::{
 };
 
 /// The queries that the planners make about a GarageCluster.
-pub struct ClusterView<'a> {
+pub(crate) struct ClusterView<'a> {
     cluster: &'a GarageCluster,
     empty: BTreeMap<String, String>,
 }
 
 impl<'a> ClusterView<'a> {
     /// Of a cluster.
-    pub const fn new(cluster: &'a GarageCluster) -> Self {
+    pub(crate) const fn new(cluster: &'a GarageCluster) -> Self {
         Self { cluster, empty: BTreeMap::new() }
     }
 
@@ -121,7 +121,7 @@ fn invalid(message: String) -> Invalid {
 }
 
 /// Reads the site; the error is the condition to show.
-pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Invalid> {
+pub(crate) fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Invalid> {
     let spec = &cluster.cluster.spec;
     let Some(id) = cluster.cluster.id() else {
         return Err(invalid("the GarageCluster has no uid yet".to_owned()));
@@ -147,7 +147,6 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         generation: cluster.cluster.metadata.generation.unwrap_or_default(),
         pools,
         claims: Vec::new(),
-        not_managed: Vec::new(),
         factor,
         zone: spec.zone.clone().filter(|zone| !zone.is_empty()).unwrap_or_else(|| "default".to_owned()),
         zone_from: spec.zone_from.as_ref().map(|from| from.node_label.clone()),

@@ -5,28 +5,28 @@ use std::fmt::Write as _;
 
 /// A TOML document under construction. Values that are absent leave no line.
 #[derive(Debug, Default)]
-pub struct Document(String);
+pub(crate) struct Document(String);
 
 impl Document {
     /// An empty document.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// An empty line and a `[table]` head.
-    pub fn table(&mut self, name: &str) -> &mut Self {
+    pub(crate) fn table(&mut self, name: &str) -> &mut Self {
         let _ = write!(self.0, "\n[{name}]\n");
         self
     }
 
     /// An empty line.
-    pub fn blank(&mut self) -> &mut Self {
+    pub(crate) fn blank(&mut self) -> &mut Self {
         self.0.push('\n');
         self
     }
 
     /// `key = "value"`.
-    pub fn string(&mut self, key: &str, value: Option<impl AsRef<str>>) -> &mut Self {
+    pub(crate) fn string(&mut self, key: &str, value: Option<impl AsRef<str>>) -> &mut Self {
         if let Some(value) = value {
             let _ = writeln!(self.0, "{key} = {}", quoted(value.as_ref()));
         }
@@ -34,7 +34,7 @@ impl Document {
     }
 
     /// `key = value` for numbers and booleans.
-    pub fn plain(&mut self, key: &str, value: Option<impl std::fmt::Display>) -> &mut Self {
+    pub(crate) fn plain(&mut self, key: &str, value: Option<impl std::fmt::Display>) -> &mut Self {
         if let Some(value) = value {
             let _ = writeln!(self.0, "{key} = {value}");
         }
@@ -42,27 +42,27 @@ impl Document {
     }
 
     /// `key = ["a", "b"]`; an empty list is written as `[]`.
-    pub fn strings(&mut self, key: &str, values: &[impl AsRef<str>]) -> &mut Self {
+    pub(crate) fn strings(&mut self, key: &str, values: &[impl AsRef<str>]) -> &mut Self {
         let items: Vec<String> = values.iter().map(|v| quoted(v.as_ref())).collect();
         let _ = writeln!(self.0, "{key} = [{}]", items.join(", "));
         self
     }
 
     /// Appends a line verbatim.
-    pub fn raw(&mut self, line: &str) -> &mut Self {
+    pub(crate) fn raw(&mut self, line: &str) -> &mut Self {
         self.0.push_str(line);
         self.0.push('\n');
         self
     }
 
     /// The text.
-    pub fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         self.0
     }
 }
 
 /// A TOML basic string.
-pub fn quoted(value: &str) -> String {
+pub(crate) fn quoted(value: &str) -> String {
     let mut out = String::with_capacity(value.len() + 2);
     out.push('"');
     for c in value.chars() {

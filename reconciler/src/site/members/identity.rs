@@ -26,7 +26,7 @@ pub fn incarnation(pod: &Pod) -> Option<Incarnation> {
 
 /// The Pods whose identity has not been read yet, each with the key under which to store it. In steady state there are none,
 /// so the calls per reconcile do not grow with the number of nodes.
-pub fn unread<'a>(kubernetes: &'a KubernetesView, memory: &Memory) -> Vec<(&'a Pod, Incarnation)> {
+pub(crate) fn unread<'a>(kubernetes: &'a KubernetesView, memory: &Memory) -> Vec<(&'a Pod, Incarnation)> {
     kubernetes
         .pods
         .iter()
@@ -36,7 +36,7 @@ pub fn unread<'a>(kubernetes: &'a KubernetesView, memory: &Memory) -> Vec<(&'a P
 }
 
 /// Drops the cached data of processes that have exited.
-pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
+pub(crate) fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
     let runs: std::collections::BTreeSet<Incarnation> =
         kubernetes.pods.iter().filter_map(|pod| incarnation(pod)).collect();
     memory.identities.retain(|run, _| runs.contains(run));
@@ -45,7 +45,7 @@ pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
 
 /// The member whose pins a replacement is moving, with the old and the new identity. If the role goes to a successor, no pin
 /// moves: the records of both follow the layout.
-pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<NodeId>)> {
+pub(crate) fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<NodeId>)> {
     let maintenance = input.observation.kubernetes.cluster.service();
     let maintenance = maintenance
         .filter(|maintenance| maintenance.moves_identity() && maintenance.successor_node.is_none())?;
@@ -54,14 +54,14 @@ pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<Node
 }
 
 /// The member whose role is moving to a successor, and that successor.
-pub fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
+pub(crate) fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
     let maintenance = input.observation.kubernetes.cluster.service();
     let maintenance = maintenance.filter(|maintenance| maintenance.moves_identity())?;
     Some((maintenance.member_name()?, maintenance.successor()?))
 }
 
 /// The identity that currently holds the role during a replacement. A Node that is recreated meanwhile is claimed for it.
-pub fn of_role(input: &Input<'_>) -> Option<NodeId> {
+pub(crate) fn of_role(input: &Input<'_>) -> Option<NodeId> {
     let (_, from, to) = replacement(input)?;
     let roles = &input.observation.garage.core.as_ref().ok()?.layout.roles;
     [Some(from), to].into_iter().flatten().find(|id| roles.contains_key(id))

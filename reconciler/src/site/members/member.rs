@@ -106,7 +106,7 @@ pub(crate) struct Member<'a> {
 
 /// A running process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Process {
+pub(crate) struct Process {
     /// Which run.
     pub incarnation: Incarnation,
     /// Its own answer, once it was read.

@@ -2,7 +2,7 @@
 
 /// Why a member would not start again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Obstacle {
+pub(crate) struct Obstacle {
     pub(crate) cause: Cause,
     /// The member, the reason and the next step.
     pub(crate) message: String,

@@ -30,7 +30,7 @@ pub struct Record {
 }
 
 /// The records of the pool members, by name; `None` where the GarageNodes could not be read.
-pub fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<MemberName, Record>> {
+pub(crate) fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<MemberName, Record>> {
     read_some(kubernetes, GarageNode::pool_member)
 }
 
@@ -66,7 +66,7 @@ impl Record {
     }
 
     /// An annotation.
-    pub fn annotation(&self, key: &str) -> Option<&str> {
+    pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
         self.value["metadata"]["annotations"][key].as_str()
     }
 
@@ -76,17 +76,17 @@ impl Record {
     }
 
     /// `metadata.resourceVersion`.
-    pub fn resource_version(&self) -> &str {
+    pub(crate) fn resource_version(&self) -> &str {
         self.text("metadata", "resourceVersion").unwrap_or_default()
     }
 
     /// Whether it is being deleted.
-    pub fn is_deleted(&self) -> bool {
+    pub(crate) fn is_deleted(&self) -> bool {
         self.text("metadata", "deletionTimestamp").is_some()
     }
 
     /// Describes another operator's finalizers that block its deletion.
-    pub fn held_up(&self) -> Option<String> {
+    pub(crate) fn held_up(&self) -> Option<String> {
         let finalizers = self.value["metadata"]["finalizers"].as_array().into_iter().flatten();
         let finalizers: Vec<String> = finalizers.filter_map(|f| f.as_str().map(str::to_owned)).collect();
         let namespace = self.text("metadata", "namespace").unwrap_or_default();
@@ -94,23 +94,23 @@ impl Record {
     }
 
     /// The recovery pin, where it is an identity.
-    pub fn pin(&self) -> Option<NodeId> {
+    pub(crate) fn pin(&self) -> Option<NodeId> {
         self.annotation(annotation::node::RECOVERY_PIN)?.parse().ok()
     }
 
     /// `status.nodeId`.
-    pub fn node_id(&self) -> Option<NodeId> {
+    pub(crate) fn node_id(&self) -> Option<NodeId> {
         self.text("status", "nodeId")?.parse().ok()
     }
 
     /// The newest Garage that ran as this member: the recorded one, or the one that was seen last.
-    pub fn newest_version(&self) -> Option<Version> {
+    pub(crate) fn newest_version(&self) -> Option<Version> {
         let of = |key: &str| self.text("status", key).and_then(Version::parse);
         of("newestVersion").max(of("version"))
     }
 
     /// `status.refill`.
-    pub fn refill(&self) -> Option<Refill> {
+    pub(crate) fn refill(&self) -> Option<Refill> {
         Refill::deserialize(&self.value["status"]["refill"]).ok()
     }
 
@@ -120,12 +120,12 @@ impl Record {
     }
 
     /// `status.inLayout`.
-    pub fn in_layout(&self) -> bool {
+    pub(crate) fn in_layout(&self) -> bool {
         self.value["status"]["inLayout"].as_bool().unwrap_or(false)
     }
 
     /// The annotation with which another operator works on this member.
-    pub fn external_operation(&self) -> Option<&'static str> {
+    pub(crate) fn external_operation(&self) -> Option<&'static str> {
         let set = |key: &str| self.annotation(key).is_some_and(|value| !value.is_empty() && value != "false");
         let key = RemovalRequestKind::all()
             .map(RemovalRequestKind::key)
@@ -134,7 +134,7 @@ impl Record {
     }
 
     /// Whether its maintenance is suspended.
-    pub fn is_suspended(&self) -> bool {
+    pub(crate) fn is_suspended(&self) -> bool {
         let maintenance = self.value["spec"]["maintenance"]["suspended"].as_bool();
         node::is_suspended_by(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
     }

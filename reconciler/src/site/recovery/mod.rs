@@ -55,7 +55,7 @@ impl Evidence {
 /// The parts of the status that cannot be observed again.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Past {
+pub(crate) struct Past {
     /// `status.memberRemoval.removed`.
     pub(crate) removed: Vec<RemovedMember>,
     /// `status.spentRequests.replacedIdentities`.

@@ -8,11 +8,11 @@ use crate::act::{Kind, Object};
 use crate::site::desired::model::Pool;
 
 /// The key in the object, and the file's name in the Pod.
-pub const KEY: &str = "garage.toml";
+pub(crate) const KEY: &str = "garage.toml";
 
 /// A member's rendered configuration, with its name and hash.
 #[derive(Debug, Clone, PartialEq)]
-pub struct MemberConfig {
+pub(crate) struct MemberConfig {
     /// Name of the object; content-addressed.
     pub name: String,
     /// SHA-256 of the text (or an HMAC, with a Consul token).
@@ -24,7 +24,7 @@ pub struct MemberConfig {
 }
 
 /// Renders a pool's configuration. `token_key` is the RPC secret when the text holds a Consul token.
-pub fn pool(id: &ClusterId, pool: &Pool, text: &str, token_key: Option<&[u8; 32]>) -> MemberConfig {
+pub(crate) fn pool(id: &ClusterId, pool: &Pool, text: &str, token_key: Option<&[u8; 32]>) -> MemberConfig {
     let hash = hash(text, token_key);
     let name = names::pool_config_name(&id.name, &pool.name, &hash, &pool.disks);
     let mut labels = labels::cluster(id);
@@ -35,7 +35,7 @@ pub fn pool(id: &ClusterId, pool: &Pool, text: &str, token_key: Option<&[u8; 32]
 }
 
 /// The ConfigMap that no pool uses and that is always written.
-pub fn shared(id: &ClusterId, text: &str, token_key: Option<&[u8; 32]>) -> Object {
+pub(crate) fn shared(id: &ClusterId, text: &str, token_key: Option<&[u8; 32]>) -> Object {
     let name = names::shared_config_name(&id.name, &hash(text, token_key));
     let base = format!("{}-config", id.name);
     object(id, &name, &labels::cluster(id), &base, None, text, token_key.is_some())

@@ -5,7 +5,12 @@ use crate::site::desired::toml::{Document, quoted};
 
 /// Renders the file of one pool, or with `None` the file that no pool uses. `consul_token` is the token's
 /// value where the site uses one.
-pub fn render(input: &TomlInput, factor: usize, pool: Option<&Pool>, consul_token: Option<&str>) -> String {
+pub(crate) fn render(
+    input: &TomlInput,
+    factor: usize,
+    pool: Option<&Pool>,
+    consul_token: Option<&str>,
+) -> String {
     let paths = pool.filter(|pool| !pool.single_data).map(|pool| {
         let capacity = |path: &str| pool.path_capacity.get(path).copied().unwrap_or_default();
         let paths = pool.disks.data_paths().iter();

@@ -18,7 +18,7 @@ pub fn cluster(id: &ClusterId) -> Map<String, Value> {
 }
 
 /// The labels of a pool's DaemonSet. On its Pods, they override the user's.
-pub fn pool(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
+pub(crate) fn pool(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
     let mut labels = cluster(id);
     labels.insert(label::TIER.into(), label::TIER_STORAGE.into());
     labels.insert(label::NODE_LOCAL_POOL.into(), pool.as_str().into());
@@ -27,7 +27,7 @@ pub fn pool(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
 }
 
 /// The DaemonSet's selector; immutable.
-pub fn pool_selector(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
+pub(crate) fn pool_selector(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
     let mut labels = Map::new();
     labels.insert(label::APP_NAME.into(), label::APP_NAME_GARAGE.into());
     labels.insert(label::APP_INSTANCE.into(), id.name.clone().into());
@@ -58,7 +58,7 @@ pub fn is_reserved(key: &str) -> bool {
 }
 
 /// Merges the user's entries with the operator's, which take precedence.
-pub fn with_user(user: &BTreeMap<String, String>, ours: Map<String, Value>) -> Map<String, Value> {
+pub(crate) fn with_user(user: &BTreeMap<String, String>, ours: Map<String, Value>) -> Map<String, Value> {
     let mut all: Map<String, Value> =
         user.iter().filter(|(key, _)| !is_reserved(key)).map(|(k, v)| (k.clone(), json!(v))).collect();
     all.extend(ours);
@@ -66,7 +66,7 @@ pub fn with_user(user: &BTreeMap<String, String>, ours: Map<String, Value>) -> M
 }
 
 /// The controller reference to the GarageCluster.
-pub fn owner(id: &ClusterId) -> Value {
+pub(crate) fn owner(id: &ClusterId) -> Value {
     json!([{
         "apiVersion": "garage.rajsingh.info/v1beta2",
         "kind": "GarageCluster",

@@ -3,7 +3,7 @@
 pub mod config;
 pub(crate) mod disk_check;
 pub mod engine;
-pub mod garage_toml;
+pub(crate) mod garage_toml;
 pub mod labels;
 pub mod pod;
 pub mod services;

@@ -12,7 +12,7 @@ use crate::site::desired::model::{Launch, LayoutSwitch, PodTemplate, Site};
 
 /// One file of a Secret in a Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SecretFile {
+pub(crate) struct SecretFile {
     /// Name of the volume.
     pub volume: &'static str,
     /// Directory in the Pod.
@@ -31,13 +31,13 @@ pub struct SecretFile {
 
 /// What the Pods mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mounted {
+pub(crate) struct Mounted {
     /// In the order of the volumes and of the environment.
     pub files: Vec<SecretFile>,
 }
 
 /// Environment variables that a user cannot set; their `_FILE` forms neither.
-pub const RESERVED_ENV: [&str; 8] = [
+pub(crate) const RESERVED_ENV: [&str; 8] = [
     "GARAGE_NODE_HOST",
     "RUST_LOG",
     "GARAGE_LOG_TO_SYSLOG",

@@ -12,7 +12,7 @@ pub const SERVES: &str = "true";
 
 /// How the client Service selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// By the label too. While no Pod has it and every member has a role, as after an upgrade, every Pod is an endpoint.
     pub by_label: bool,
     /// Also Pods that Kubernetes does not call ready: the last endpoint stays.
@@ -24,7 +24,7 @@ fn port(name: &str, port: u16) -> Value {
 }
 
 /// The Service `<cluster>`: S3, Admin API and what else is configured, of the members that clients are sent to (N20).
-pub fn api(site: &Site, selection: Selection) -> Object {
+pub(crate) fn api(site: &Site, selection: Selection) -> Object {
     let input = &site.service;
     let ports = site.ports;
     let mut list = vec![port("s3", ports.s3), port("admin", ports.admin)];
@@ -59,7 +59,7 @@ pub fn api(site: &Site, selection: Selection) -> Object {
 }
 
 /// The headless Service of all tiers, for the nodes' RPC.
-pub fn headless(site: &Site) -> Object {
+pub(crate) fn headless(site: &Site) -> Object {
     Object::new(
         Kind::Service,
         json!({
@@ -82,7 +82,7 @@ pub fn headless(site: &Site) -> Object {
 /// The disruption budget for this many members if `storage.podDisruptionBudget` is enabled, or why it is invalid (N18). It
 /// always uses an integer `minAvailable`, because Kubernetes supports neither a percentage nor `maxUnavailable` for a
 /// DaemonSet's Pods.
-pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
+pub(crate) fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
     let fewest = fewest_available(site.disruption_budget.as_ref()?, members);
     Some(fewest.map(|fewest| budget(&site.id, &site.id.name, fewest)))
 }

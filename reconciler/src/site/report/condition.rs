@@ -55,7 +55,7 @@ const ORDER: &[PoolsReason] = &[
 
 /// The condition from everything that was found: the first reason in the order above, and the
 /// messages of all.
-pub fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
+pub(crate) fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
     let rank = |problem: &Problem| ORDER.iter().position(|r| *r == problem.reason).unwrap_or(ORDER.len());
     problems.sort_by_key(rank);
     problems.dedup();
@@ -141,7 +141,7 @@ pub(crate) fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
 }
 
 /// Answers requests that another operator would act on.
-pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, String>) {
+pub(crate) fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, String>) {
     let asked = ONE_SHOT.into_iter().filter(|name| annotations.contains_key(&format!("{PREFIX}{name}")));
     let asked: Vec<&str> = asked.take(NAMED).collect();
     if condition.reason == PoolsReason::Converged && !asked.is_empty() {
@@ -159,7 +159,7 @@ pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, St
 }
 
 /// Whether progress requires manual action.
-pub const fn is_failure(reason: PoolsReason) -> bool {
+pub(crate) const fn is_failure(reason: PoolsReason) -> bool {
     matches!(
         reason,
         PoolsReason::ConfigurationInvalid

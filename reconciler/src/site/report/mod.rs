@@ -1,8 +1,8 @@
 //! The conditions and status fields of the GarageCluster and its GarageNodes.
 
-pub mod condition;
+pub(crate) mod condition;
 mod cycle_status;
 pub(crate) mod node_status;
 pub(crate) mod snapshot_status;
-pub mod status;
+pub(crate) mod status;
 pub(crate) mod unsupported;

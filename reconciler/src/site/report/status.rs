@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use super::condition::is_failure;
-pub use crate::controller_runtime::status_merge::whole;
+pub(crate) use crate::controller_runtime::status_merge::whole;
 use crate::observe::{BlockError, BlockErrors, Core, evaluate, majority};
 use crate::site::Input;
 use crate::site::desired::model::Site;
@@ -21,7 +21,7 @@ use crate::site::problem;
 
 /// Fields of the status, by name. Absent ones are left as they are.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct ClusterPart {
+pub(crate) struct ClusterPart {
     /// Fields that are written as soon as they change.
     pub fields: Map<String, Value>,
     /// Counters that change constantly. Once stored, they are updated only together with another change. `null` removes one
@@ -201,7 +201,7 @@ fn counters(core: &Core, input: &Input<'_>, now: Timestamp) -> Map<String, Value
 }
 
 /// Converts seconds from Garage, capped so that a time this far away can be serialized.
-pub fn seconds(counted: u64) -> SignedDuration {
+pub(crate) fn seconds(counted: u64) -> SignedDuration {
     const CENTURY: u32 = 100 * 365 * 86_400;
     SignedDuration::from_secs(u32::try_from(counted).unwrap_or(CENTURY).min(CENTURY).into())
 }

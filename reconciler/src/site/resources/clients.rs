@@ -34,7 +34,7 @@ const HEARD_WITHIN: u64 = 20;
 const SOON: SignedDuration = SignedDuration::from_secs(5);
 
 /// Whether each process has been serving or failing, and since when.
-pub type Seen = BTreeMap<Incarnation, Streak>;
+pub(crate) type Seen = BTreeMap<Incarnation, Streak>;
 
 /// Whether a process serves clients, and since when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Streak {
 }
 
 /// How the client Service selects among the Pods as they are.
-pub fn selection(kubernetes: &KubernetesView) -> Selection {
+pub(crate) fn selection(kubernetes: &KubernetesView) -> Selection {
     let sent_to: Vec<&Pod> = kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_sent_to(pod)).collect();
     let by_label = !sent_to.is_empty() || has_member_without_role(kubernetes);
     Selection { by_label, not_ready: !sent_to.into_iter().any(is_ready) }
@@ -70,14 +70,14 @@ fn has_member_without_role(kubernetes: &KubernetesView) -> bool {
 }
 
 /// Whether the clients of the members' Service are sent to the Pod.
-pub fn is_sent_to(pod: &Pod) -> bool {
+pub(crate) fn is_sent_to(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none()
         && pod.labels().contains_key(label::API_SERVING)
         && !is_of_gateway(&pod.metadata)
 }
 
 /// Whether clients are sent to a member and can be sent to another one.
-pub fn can_leave(kubernetes: &KubernetesView, member: &MemberName) -> bool {
+pub(crate) fn can_leave(kubernetes: &KubernetesView, member: &MemberName) -> bool {
     let (own, others): (Vec<&Pod>, Vec<&Pod>) = kubernetes
         .pods
         .iter()
@@ -88,7 +88,7 @@ pub fn can_leave(kubernetes: &KubernetesView, member: &MemberName) -> bool {
 }
 
 /// Whether a node with a role is not known to serve, so that each is asked for its own view.
-pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -> bool {
+pub(crate) fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -> bool {
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let with_role: BTreeSet<NodeId> = nodes
         .filter(|node| {
@@ -273,7 +273,7 @@ fn assess(pod: &Pod, input: &Input<'_>) -> Serving {
 /// Why a node that is up cannot read or write its metadata. Garage still reports it as healthy, but it returns S3 errors or
 /// misses writes. Either it lists its workers but not its block errors, which are in that database, or workers that use only
 /// the database fail repeatedly.
-pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
+pub(crate) fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
     let full = evaluate::database_fault(garage, core, id)? == evaluate::DatabaseFault::Full;
     Some(if full {
         "is running but misses writes, including access keys, because its metadata disk is full; free some \

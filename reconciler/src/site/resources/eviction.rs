@@ -27,7 +27,7 @@ use crate::site::{Input, pods};
 
 /// What the budgets of a site depend on, apart from its [`State`]. None of it needs a valid spec.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Guard {
+pub(crate) struct Guard {
     cluster: ClusterId,
     /// As a budget's `minAvailable`, the number of members allows no eviction.
     members: usize,

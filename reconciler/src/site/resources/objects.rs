@@ -66,7 +66,7 @@ fn follow_running_ports(service: &mut Object, kubernetes: &KubernetesView) {
 }
 
 /// Plans the disruption budget of a site that has only pools, with so many members.
-pub fn budget(
+pub(crate) fn budget(
     site: &Site,
     members: usize,
     kubernetes: &KubernetesView,

@@ -25,7 +25,7 @@ use crate::site::render::{garage_toml, labels};
 
 /// The secrets of a site are in order.
 #[derive(Clone)]
-pub struct Ready {
+pub(crate) struct Ready {
     /// What the Pods mount.
     pub mounted: Mounted,
     /// The 32 bytes of the RPC secret, where garage.toml holds a Consul token (its hash is keyed).
@@ -35,7 +35,7 @@ pub struct Ready {
 }
 
 /// The state of the site's Secrets.
-pub enum Plan {
+pub(crate) enum Plan {
     /// All there; further actions may bring records up to date.
     Ready(Ready, Vec<Action>),
     /// Actions first; the rest follows in a later reconcile.
@@ -45,20 +45,20 @@ pub enum Plan {
 }
 
 /// A pool's configuration, rendered.
-pub fn pool_config(site: &Site, pool: &Pool, ready: &Ready) -> MemberConfig {
+pub(crate) fn pool_config(site: &Site, pool: &Pool, ready: &Ready) -> MemberConfig {
     let text = garage_toml::render(&site.toml, site.factor, Some(pool), ready.consul_token.as_deref());
     config::pool(&site.id, pool, &text, ready.token_key.as_ref())
 }
 
 /// The configuration of the members on claims that have none of their own.
-pub fn shared_config(site: &Site, ready: &Ready) -> Object {
+pub(crate) fn shared_config(site: &Site, ready: &Ready) -> Object {
     let text = garage_toml::render(&site.toml, site.factor, None, ready.consul_token.as_deref());
     config::shared(&site.id, &text, ready.token_key.as_ref())
 }
 
 /// Names of the Secrets that a reconcile must read for this site. Called again with what was read so far, it names those
 /// that can only be known then.
-pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
+pub(crate) fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
     let secrets = &site.secrets;
     let mut all = BTreeSet::from([rpc::name(site), admin_token::source(site).name]);
     all.extend(
@@ -109,7 +109,7 @@ pub(crate) fn outlived(site: &Site, view: &KubernetesView) -> Option<String> {
 
 /// What is to be done about the secrets. `annotations` and `resource_version` are the GarageCluster's;
 /// `entropy` is fresh randomness, used only where a secret is generated.
-pub fn plan(
+pub(crate) fn plan(
     site: &Site,
     annotations: &BTreeMap<String, String>,
     secrets: &BTreeMap<String, Arc<Secret>>,

@@ -57,7 +57,7 @@ fn is_left_over(wanted: &StagedChange, staged: &StagedChange, core: &Core) -> bo
 }
 
 /// Why the layout is not settled, apart from what is staged; `None`: it is.
-pub fn unsettled(core: &Core) -> Option<String> {
+pub(crate) fn unsettled(core: &Core) -> Option<String> {
     let mut unstaged = core.clone();
     unstaged.layout.staged.clear();
     unstaged.layout.staged_parameters = None;

@@ -2,7 +2,7 @@
 
 pub(crate) mod connect;
 pub(crate) mod disk_check;
-pub mod layout;
+pub(crate) mod layout;
 pub(crate) mod layout_file;
 pub mod lifecycle;
 pub(crate) mod lifecycle_guard;

@@ -158,7 +158,7 @@ impl<'a> Checks<'a> {
 }
 
 /// Whose worker variables are needed: those of members that are refilled or lack many blocks.
-pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTreeSet<NodeId> {
+pub(crate) fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTreeSet<NodeId> {
     let Some(checks) = Checks::read(garage) else { return BTreeSet::new() };
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let needed = nodes.filter(|node| node.member().is_some()).filter_map(|node| {

@@ -11,7 +11,7 @@ use crate::site::members::record::Record;
 use crate::site::pods::{self, garage_image, garage_status, was_started};
 
 /// Whether an image certainly has an older Garage. One whose tag names no version is believed.
-pub fn is_before(image: &str, version: &Version) -> bool {
+pub(crate) fn is_before(image: &str, version: &Version) -> bool {
     Version::of_image(image).is_some_and(|of_image| of_image.is_before(version))
 }
 
@@ -43,7 +43,7 @@ fn ran(pod: &Pod) -> Option<(MemberName, Version)> {
 }
 
 /// The version of the Garage that was started in a Pod, at any time.
-pub fn started(pod: &Pod) -> Option<Version> {
+pub(crate) fn started(pod: &Pod) -> Option<Version> {
     garage_status(pod).filter(|container| was_started(container))?;
     Version::of_image(garage_image(pod.spec.as_ref()?)?)
 }

@@ -3,7 +3,7 @@
 pub(crate) mod adoption;
 pub(crate) mod engine;
 pub(crate) mod factor_change;
-pub mod image;
+pub(crate) mod image;
 mod mounted;
 pub(crate) mod rollout_facts;
 pub(crate) mod running_config;

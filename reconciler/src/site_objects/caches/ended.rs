@@ -14,11 +14,11 @@ const KEPT: usize = 256;
 
 /// UIDs of Pods that were seen to end, the newest last.
 #[derive(Clone, Default)]
-pub struct Ended(Arc<RwLock<Arc<VecDeque<String>>>>);
+pub(crate) struct Ended(Arc<RwLock<Arc<VecDeque<String>>>>);
 
 impl Ended {
     /// Those that are remembered now.
-    pub fn now(&self) -> Arc<VecDeque<String>> {
+    pub(crate) fn now(&self) -> Arc<VecDeque<String>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -39,7 +39,7 @@ impl Ended {
 
 /// Whether the kubelet reported that all containers have terminated permanently. Other controllers also write the phase when
 /// the kubelet is unreachable, but only the kubelet knows a container's state.
-pub fn has_ended(pod: &Pod) -> bool {
+pub(crate) fn has_ended(pod: &Pod) -> bool {
     let Some(status) = &pod.status else { return false };
     let mut containers = status.container_statuses.iter().flatten().peekable();
     matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"))

@@ -131,7 +131,7 @@ impl<K> Index<K> {
 
     /// Inserts an object without a watch.
     #[cfg(test)]
-    pub fn put(&self, namespace: &str, cluster: &str, name: &str, object: K) {
+    pub(crate) fn put(&self, namespace: &str, cluster: &str, name: &str, object: K) {
         let key = (namespace.to_owned(), name.to_owned());
         let mut shelves = self.0.shelves.write().unwrap_or_else(PoisonError::into_inner);
         shelves.now.put(Entry { key, whose: Owner::Of(cluster.to_owned(), object) });
@@ -143,7 +143,7 @@ impl<K> Index<K> {
     }
 
     /// Resolves once it was filled.
-    pub async fn filled(&self) {
+    pub(crate) async fn filled(&self) {
         // The sender is ours.
         let _ = self.0.filled.subscribe().wait_for(|filled| *filled).await;
     }

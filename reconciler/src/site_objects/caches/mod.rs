@@ -25,7 +25,7 @@ use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-pub mod ended;
+pub(crate) mod ended;
 mod index;
 
 use ended::Ended;
@@ -34,7 +34,7 @@ pub use index::{Index, Objects};
 
 /// A request to reconcile.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wake {
+pub(crate) enum Wake {
     /// Reconcile one cluster.
     Cluster(ObjectRef<GarageCluster>),
     /// Reconcile every cluster, because a Node changed.
@@ -42,13 +42,13 @@ pub enum Wake {
 }
 
 /// The reconcile requests from one set of caches.
-pub type Wakes = mpsc::Receiver<Wake>;
+pub(crate) type Wakes = mpsc::Receiver<Wake>;
 
 type Tasks = tokio::task::JoinSet<&'static str>;
 
 /// The cached part of a GarageCluster. The rest is read live, so an object that this release cannot parse is still
 /// reconciled, and reports the error.
-pub type ClusterMeta = PartialObjectMeta<GarageCluster>;
+pub(crate) type ClusterMeta = PartialObjectMeta<GarageCluster>;
 
 /// A resource as an RBAC rule names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub fn watched(pools_managed: bool) -> Vec<Watched> {
 /// Caches that a reconcile reads, filled by watches. All of them must have been filled once before the first reconcile
 /// ([`Index::filled`]).
 #[derive(Clone)]
-pub struct Stores {
+pub(crate) struct Stores {
     /// All GarageNodes. One that cannot be read counts as an unreadable list.
     pub garage_nodes: Index<GarageNode>,
     /// Pods with the label `garage.rajsingh.info/cluster`.
@@ -115,13 +115,13 @@ pub struct Stores {
 }
 
 /// A Node's `Ready` condition, which its kubelet or the node controller writes.
-pub fn ready_condition(node: &Node) -> Option<&NodeCondition> {
+pub(crate) fn ready_condition(node: &Node) -> Option<&NodeCondition> {
     node.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")
 }
 
 /// Starts the watches of [`watched`] in one namespace, or in all. Adds one task per watch to `tasks`. If a task ends, the
 /// process exits.
-pub fn start(
+pub(crate) fn start(
     client: &Client,
     namespace: Option<&str>,
     kinds: &[Watched],
@@ -197,20 +197,6 @@ pub fn index_garage_nodes(client: &Client, namespace: Option<&str>, tasks: &mut 
         garage_node_fingerprint,
     ));
     index
-}
-
-/// As [`index_garage_nodes`], into a store without an index.
-pub fn watch_garage_nodes(
-    client: &Client,
-    namespace: Option<&str>,
-    tasks: &mut Tasks,
-) -> Store<DeserializeGuard<GarageNode>> {
-    let writer = Writer::default();
-    let store = writer.as_reader();
-    let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "").reflect(writer);
-    // The channel is closed immediately, so no reconcile is triggered.
-    tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, garage_node_fingerprint));
-    store
 }
 
 #[allow(clippy::unnecessary_wraps)] // As the other faces.
@@ -427,7 +413,7 @@ fn node_fingerprint(node: &Node) -> u64 {
 }
 
 /// Waits for the initial listing of every cache. The error names a cache that missed the deadline `within`.
-pub async fn filled(
+pub(crate) async fn filled(
     clusters: &Store<ClusterMeta>,
     stores: &Stores,
     wakes: &mut Wakes,

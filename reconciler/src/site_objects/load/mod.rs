@@ -57,7 +57,7 @@ pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> Kubernetes
 }
 
 /// Reads what one reconcile needs from Kubernetes: the caches, and the Secrets that the spec and the running Pods name, live.
-pub async fn load(
+pub(crate) async fn load(
     cluster: Arc<GarageCluster>,
     stores: &Stores,
     client: &kube::Client,
@@ -283,7 +283,7 @@ fn refusal(note: &str) -> String {
 }
 
 /// The admin token that this Pod takes.
-pub fn admin_token(view: &KubernetesView, pod: &Pod) -> Option<crate::garage::Secret> {
+pub(crate) fn admin_token(view: &KubernetesView, pod: &Pod) -> Option<crate::garage::Secret> {
     token(&view.secrets, pod, ADMIN_TOKEN)
 }
 
@@ -304,7 +304,7 @@ pub(crate) fn token(
 }
 
 /// The Admin API address of a running Pod.
-pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
+pub(crate) fn admin_address(pod: &Pod) -> Option<SocketAddr> {
     let run = identity::incarnation(pod)?;
     let port = container_port(pod, "admin").unwrap_or(3903);
     Some(SocketAddr::new(run.address, port))
@@ -316,7 +316,7 @@ pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
 /// The oldest process comes first, because one that has just started reports its peers as down for up to half a minute. If all
 /// have just started, no earlier proof is valid anyway. Those on Nodes that are not Ready come last, because each may cost a
 /// connection timeout.
-pub fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
+pub(crate) fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
     endpoints_of(view, memory, |pod| !is_of_gateway(&pod.metadata))
 }
 
@@ -349,7 +349,12 @@ const AT_ONCE: usize = 16;
 
 /// Asks each newly started process for its identity, at its Pod's own address and with that Pod's token. An answer is stored only
 /// if a live read of the Pod afterwards shows the same UID, address and run. In steady state, no call is made.
-pub async fn read_identities(view: &KubernetesView, memory: &mut Memory, http: &Http, client: &kube::Client) {
+pub(crate) async fn read_identities(
+    view: &KubernetesView,
+    memory: &mut Memory,
+    http: &Http,
+    client: &kube::Client,
+) {
     identity::forget(view, memory);
     let asked: Vec<_> = identity::unread(view, memory)
         .into_iter()

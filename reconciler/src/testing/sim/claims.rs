@@ -3,16 +3,19 @@
 
 use serde_json::{Value, json};
 
-use super::pools::{World, cluster};
+use super::pools::World;
+#[cfg(test)]
+use super::pools::cluster;
 use crate::act::Kind;
 
 /// The storage class for which volumes exist.
-pub const CLASS: &str = "local";
+pub(crate) const CLASS: &str = "local";
 /// The annotation of a claim whose volume is never expanded.
 pub(crate) const NO_RESIZER: &str = "example.org/no-resizer";
 
 /// A site with a default group of three.
-pub fn cluster_on_claims() -> Value {
+#[cfg(test)]
+pub(crate) fn cluster_on_claims() -> Value {
     let mut cluster = cluster();
     cluster["spec"]["storage"] = json!({
         "replicas": 3,
@@ -24,7 +27,8 @@ pub fn cluster_on_claims() -> Value {
 
 impl World {
     /// A site on claims with these Nodes, before its first reconcile.
-    pub fn on_claims(nodes: &[&str]) -> Self {
+    #[cfg(test)]
+    pub(crate) fn on_claims(nodes: &[&str]) -> Self {
         Self::with(cluster_on_claims(), nodes)
     }
 
@@ -38,7 +42,7 @@ impl World {
     }
 
     /// Deletes an object, as a user would.
-    pub fn remove(&mut self, kind: Kind, name: &str) {
+    pub(crate) fn remove(&mut self, kind: Kind, name: &str) {
         self.objects.retain(|target, _| target.kind != kind || target.name != name);
     }
 

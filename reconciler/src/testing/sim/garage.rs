@@ -1,6 +1,7 @@
 //! The Garage model: processes, links, disks, items, blocks, queues and workers.
 
 mod events;
+#[cfg(test)]
 mod removal;
 mod work;
 
@@ -11,7 +12,7 @@ use super::rng::Rng;
 /// Most items a schedule writes; each refers to one block of the same number.
 pub const ITEMS: usize = 16;
 /// The first ID that a repair worker gets; the lower ones are the permanent workers.
-pub const FIRST_REPAIR: u64 = 60;
+pub(crate) const FIRST_REPAIR: u64 = 60;
 const NEVER: i64 = i64::MAX;
 
 /// A set of items or blocks.
@@ -300,22 +301,22 @@ impl Node {
     }
 
     /// Its resync worker has something due.
-    pub fn resync_due(&self, now: i64) -> bool {
+    pub(crate) fn resync_due(&self, now: i64) -> bool {
         self.queue.iter().any(|at| *at <= now)
     }
 
     /// Entries of its resync queue.
-    pub fn queue_length(&self) -> usize {
+    pub(crate) fn queue_length(&self) -> usize {
         self.queue.iter().filter(|at| **at != NEVER).count()
     }
 
     /// Whether the running sync may be the launched one. A sync at startup or after a backoff is Garage's own.
-    pub fn start_of_sync_is_ours(&self, launched_at: i64) -> bool {
+    pub(crate) fn start_of_sync_is_ours(&self, launched_at: i64) -> bool {
         self.sync_began <= launched_at + 1 && !self.sync_throttled
     }
 
     /// Its table sync runs or waits.
-    pub fn syncing(&self) -> bool {
+    pub(crate) fn syncing(&self) -> bool {
         self.sync_ends != NEVER || self.sync_waiting > 0
     }
 
@@ -351,7 +352,7 @@ impl Node {
     }
 
     /// Marks what an observation showed.
-    pub fn observe_fault(&mut self, kind: FaultKind) {
+    pub(crate) fn observe_fault(&mut self, kind: FaultKind) {
         for f in self.faults.iter_mut().filter(|f| f.kind == kind && !f.over) {
             f.observed = true;
         }
@@ -396,7 +397,7 @@ impl Garage {
     }
 
     /// Whether two processes reach each other now.
-    pub fn linked(&self, a: usize, b: usize) -> bool {
+    pub(crate) fn linked(&self, a: usize, b: usize) -> bool {
         a == b || !self.cuts.contains(&(a.min(b), a.max(b)))
     }
 
@@ -435,7 +436,7 @@ impl Garage {
     }
 
     /// Items that some node has and whose block is nowhere any more.
-    pub fn lost_everywhere(&self) -> Set {
+    pub(crate) fn lost_everywhere(&self) -> Set {
         let here = || self.nodes.iter().filter(|n| n.storage);
         let can_give = self.nodes.iter().filter(|n| n.storage || n.alive == Alive::Up);
         let blocks = can_give.fold(0, |s, n| s | (n.blocks & !n.corrupt));
@@ -443,12 +444,12 @@ impl Garage {
     }
 
     /// Which faults an observation has seen, by node.
-    pub fn known_faults(&self) -> Vec<Vec<bool>> {
+    pub(crate) fn known_faults(&self) -> Vec<Vec<bool>> {
         self.nodes.iter().map(|node| node.faults.iter().map(|f| f.observed).collect()).collect()
     }
 
     /// Forgets what was seen since.
-    pub fn know_only(&mut self, known: &[Vec<bool>]) {
+    pub(crate) fn know_only(&mut self, known: &[Vec<bool>]) {
         for (node, known) in self.nodes.iter_mut().zip(known) {
             for (fault, known) in node.faults.iter_mut().zip(known) {
                 fault.observed &= known;
@@ -457,7 +458,7 @@ impl Garage {
     }
 
     /// Acknowledged items that a node does not have whole, and that an observation could have known of.
-    pub fn missing(&self, x: usize) -> Set {
+    pub(crate) fn missing(&self, x: usize) -> Set {
         let node = &self.nodes[x];
         // What no node of the layout has any more is lost, and nothing can know of it.
         let somewhere = self.nodes.iter().filter(|n| n.storage).fold(0, |s, n| s | n.items);
@@ -475,7 +476,7 @@ impl Garage {
     }
 
     /// A proof starts: whatever is missing now is for it to find.
-    pub fn forgive_nothing(&mut self) {
+    pub(crate) fn forgive_nothing(&mut self) {
         for node in &mut self.nodes {
             for f in &mut node.faults {
                 f.observed = f.observed || f.over;

@@ -51,7 +51,7 @@ pub enum Broken {
 }
 
 /// After a decision, before anything is written.
-pub fn check_step(w: &World, view: &GarageView, step: &ProofDecision) -> Result<(), Broken> {
+pub(crate) fn check_step(w: &World, view: &GarageView, step: &ProofDecision) -> Result<(), Broken> {
     let is_true = step.condition.as_ref().is_some_and(|c| c.status == ConditionStatus::True);
     if is_true {
         for (x, node) in w.garage.nodes.iter().enumerate().filter(|(_, n)| n.storage && !n.remote) {
@@ -94,7 +94,7 @@ pub fn check_step(w: &World, view: &GarageView, step: &ProofDecision) -> Result<
 }
 
 /// Before a launch goes out, with the status that was written for it.
-pub fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Broken> {
+pub(crate) fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Broken> {
     let Some(x) = w.garage.nodes.iter().position(|n| n.id == node) else { return Err(Broken::RemoteRepair) };
     if w.garage.nodes[x].remote || !w.garage.nodes[x].storage {
         return Err(Broken::RemoteRepair);
@@ -163,7 +163,7 @@ fn reachable(w: &World, id: NodeId) -> bool {
 }
 
 /// After time has passed.
-pub fn check_garage(w: &World) -> Result<(), Broken> {
+pub(crate) fn check_garage(w: &World) -> Result<(), Broken> {
     match w.garage.deleted_by_us.first() {
         Some((x, i)) => Err(Broken::DeletedBlock(*x, *i)),
         None => Ok(()),

@@ -8,13 +8,13 @@
 pub(crate) mod answers;
 pub mod claims;
 pub mod garage;
-pub mod invariants;
-pub mod mutation;
+pub(crate) mod invariants;
+pub(crate) mod mutation;
 pub mod observe;
 pub mod pools;
 #[cfg(test)]
 pub(crate) mod reconcile;
-pub mod rng;
+pub(crate) mod rng;
 pub mod schedule;
 pub mod timed;
 pub mod world;
@@ -22,7 +22,12 @@ pub mod world;
 #[cfg(test)]
 mod tests;
 
-pub use garage::{Alive, FaultKind, Garage, GarageVersion};
-pub use mutation::Mutation;
-pub use schedule::{Event, Schedule, Violation, run, shrink};
-pub use world::{LaunchFault, PassFault, World, WriteFault};
+pub use garage::{Alive, Garage, GarageVersion};
+#[cfg(test)]
+pub(crate) use mutation::Mutation;
+#[cfg(test)]
+pub(crate) use schedule::shrink;
+pub use schedule::{Event, Schedule, run};
+pub use world::World;
+#[cfg(test)]
+pub(crate) use world::{LaunchFault, PassFault, WriteFault};

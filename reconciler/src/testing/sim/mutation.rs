@@ -77,7 +77,8 @@ const fn nearly_all(total: u64) -> u64 {
 
 impl Mutation {
     /// All bugs.
-    pub const ALL: [Self; 27] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 27] = [
         Self::NoQuietPeriod,
         Self::TrustOneView,
         Self::ForgetRestarts,

@@ -143,7 +143,7 @@ pub(crate) fn database(node: &Node) -> Database {
 }
 
 /// Like the operator, skips the block error list of a node whose workers count no errors.
-pub fn spare_lists(view: &mut GarageView) {
+pub(crate) fn spare_lists(view: &mut GarageView) {
     for (id, errors) in &mut view.block_errors {
         let counted =
             view.workers.get(id).and_then(|workers| evaluate::counted_errors(workers.as_ref().ok()?));

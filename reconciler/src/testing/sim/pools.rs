@@ -15,8 +15,8 @@ use super::answers;
 use crate::act::{self, Action, Kind, Object, Target};
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::{
-    GarageView, KubernetesView, Layout, NodeState, NotObserved, Observation, Partition, PeerView, Requests,
-    Role, StagedChange, Worker, WorkerState,
+    GarageView, KubernetesView, Layout, NodeState, NotObserved, Observation, Partition, Requests, Role,
+    StagedChange, Worker, WorkerState,
 };
 use crate::site::members::identity;
 use crate::site::runtime::speed;
@@ -24,12 +24,12 @@ use crate::site::{Input, Memory, Settings, SitePlan, recovery};
 use crate::site_plan::step;
 use crate::status::{Parts, plan as plan_status};
 
-pub const NAMESPACE: &str = "objects";
-pub const NAME: &str = "site-a";
-pub const UID: &str = "2b7c9e10-4d3f-4a6b-8c21-0f5e6d7a8b9c";
-pub const DAEMON_SET_UID: &str = "7d9a1f34-52c8-4e0b-9a67-3c1b2d4e5f60";
+pub(crate) const NAMESPACE: &str = "objects";
+pub(crate) const NAME: &str = "site-a";
+pub(crate) const UID: &str = "2b7c9e10-4d3f-4a6b-8c21-0f5e6d7a8b9c";
+pub(crate) const DAEMON_SET_UID: &str = "7d9a1f34-52c8-4e0b-9a67-3c1b2d4e5f60";
 
-pub fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     "2026-11-30T01:00:00Z".parse().unwrap()
 }
 
@@ -97,7 +97,7 @@ pub struct World {
     pub requests: BTreeMap<NodeId, Requests>,
     pub writes: u32,
     /// The ledger in Garage.
-    pub ledger: Vec<Stored>,
+    pub(crate) ledger: Vec<Stored>,
     /// Identities whose own layout still gives them the role that they lost.
     pub missed_removal: BTreeSet<NodeId>,
     typed: Typed,
@@ -183,7 +183,7 @@ impl World {
         world
     }
 
-    pub fn put(&mut self, kind: Kind, mut value: Value) {
+    pub(crate) fn put(&mut self, kind: Kind, mut value: Value) {
         self.version += 1;
         value["metadata"]["resourceVersion"] = self.version.to_string().into();
         let target = Object { kind, value: value.clone() }.target();
@@ -205,7 +205,10 @@ impl World {
     }
 
     /// The objects of a kind, by name.
-    pub fn map<T: DeserializeOwned + Send + Sync + 'static>(&self, kind: Kind) -> BTreeMap<String, Arc<T>> {
+    pub(crate) fn map<T: DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        kind: Kind,
+    ) -> BTreeMap<String, Arc<T>> {
         self.objects
             .iter()
             .filter(|(target, _)| target.kind == kind)
@@ -214,7 +217,7 @@ impl World {
     }
 
     /// Kubernetes as a reconcile sees it.
-    pub fn kubernetes(&self) -> KubernetesView {
+    pub(crate) fn kubernetes(&self) -> KubernetesView {
         KubernetesView {
             unread: None,
             ended_pods: Arc::default(),
@@ -237,7 +240,7 @@ impl World {
         }
     }
 
-    pub fn observe(&self) -> Observation {
+    pub(crate) fn observe(&self) -> Observation {
         let (kubernetes, mut garage) = (self.kubernetes(), self.garage());
         let variables = |id: NodeId| {
             let value = |(name, default): (&str, &str)| {
@@ -260,18 +263,23 @@ impl World {
     }
 
     /// An observation that includes every node's own view.
-    pub fn observe_views(&self) -> Observation {
+    #[cfg(test)]
+    pub(crate) fn observe_views(&self) -> Observation {
         let mut observation = self.observe();
         let core = observation.garage.core.as_ref().unwrap();
         let up = core.nodes.iter().filter(|(_, node)| node.is_up).map(|(id, _)| *id);
-        let view = PeerView { health: core.health.clone(), up: up.collect(), heard: BTreeMap::new() };
+        let view = crate::observe::PeerView {
+            health: core.health.clone(),
+            up: up.collect(),
+            heard: BTreeMap::new(),
+        };
         let views = core.layout.roles.keys().map(|id| (*id, Ok(view.clone()))).collect();
         observation.garage.peer_views = Some(views);
         observation
     }
 
     /// Node and identity of each running process.
-    pub fn running(&self) -> Vec<(String, NodeId)> {
+    pub(crate) fn running(&self) -> Vec<(String, NodeId)> {
         self.of(Kind::Pod)
             .into_iter()
             .filter(|pod| pod["status"]["phase"] == "Running")
@@ -321,7 +329,7 @@ impl World {
     }
 
     /// Asks every running process who it is.
-    pub fn memory(&self, observation: &Observation) -> Memory {
+    pub(crate) fn memory(&self, observation: &Observation) -> Memory {
         let mut memory = Memory::default();
         for (pod, run) in identity::unread(&observation.kubernetes, &memory.clone()) {
             let node = pod.spec.as_ref().unwrap().node_name.clone().unwrap();
@@ -340,12 +348,12 @@ impl World {
     }
 
     /// The plan for the members alone, with everything forgotten before it. `decide` runs all planners.
-    pub fn plan(&self) -> SitePlan {
+    pub(crate) fn plan(&self) -> SitePlan {
         self.plan_on(&self.observe())
     }
 
     /// The same on an observation that a test changed.
-    pub fn plan_on(&self, observation: &Observation) -> SitePlan {
+    pub(crate) fn plan_on(&self, observation: &Observation) -> SitePlan {
         let memory = self.memory(observation);
         let mut entropy = [0u8; 32];
         for (index, byte) in entropy.iter_mut().enumerate() {
@@ -364,7 +372,7 @@ impl World {
     }
 
     /// Writes the status as the controller would. Returns whether it wrote.
-    pub fn write_status(&mut self, step: &SitePlan) -> bool {
+    pub(crate) fn write_status(&mut self, step: &SitePlan) -> bool {
         let mut parts = Parts::default();
         parts.pools(step);
         let typed: Arc<holdfast_crds::resources::v1beta2::GarageCluster> =
@@ -382,7 +390,7 @@ impl World {
         true
     }
 
-    pub fn perform(&mut self, action: &Action) {
+    pub(crate) fn perform(&mut self, action: &Action) {
         self.writes += 1;
         match action {
             Action::Create(object) => {
@@ -483,7 +491,7 @@ impl World {
     }
 
     /// What Kubernetes' own controllers, the scheduler and the kubelets do next; whether they did anything.
-    pub fn controllers(&mut self) -> bool {
+    pub(crate) fn controllers(&mut self) -> bool {
         let mut did = self.stateful_set_controllers();
         for set in self.of(Kind::DaemonSet).into_iter().cloned().collect::<Vec<_>>() {
             let set_name = set["metadata"]["name"].as_str().unwrap().to_owned();
@@ -592,7 +600,8 @@ impl World {
     }
 
     /// Kills the reconciler after every single write; `pick` says which action of a plan was performed.
-    pub fn settle_crashing(&mut self, mut pick: impl FnMut(usize) -> usize) {
+    #[cfg(test)]
+    pub(crate) fn settle_crashing(&mut self, mut pick: impl FnMut(usize) -> usize) {
         for turn in 0..2000 {
             let planned = self.plan();
             let wrote = if planned.actions.is_empty() {

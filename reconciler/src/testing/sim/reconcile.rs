@@ -63,7 +63,7 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
-    pub fn input(&self) -> Input<'_> {
+    pub(crate) fn input(&self) -> Input<'_> {
         Input {
             observation: &self.observation,
             failed_reads: &self.failed_reads,
@@ -95,7 +95,7 @@ impl Scene {
     }
 
     /// Every storage node that is up has free space, idle workers and all its blocks, and sees what the others see.
-    pub fn with_idle_nodes(mut self) -> Self {
+    pub(crate) fn with_idle_nodes(mut self) -> Self {
         let garage = &mut self.observation.garage;
         let Ok(core) = &mut garage.core else { return self };
         let disk = Some(Partition { available: 1 << 41, total: 1 << 42 });
@@ -120,7 +120,7 @@ impl Scene {
     }
 
     /// As [`Self::with_idle_nodes`], and a member has caught up in the second reconcile after its start.
-    pub fn catching_up_at_once(self) -> Self {
+    pub(crate) fn catching_up_at_once(self) -> Self {
         let verified_at = Some(Time::new(super::pools::now()).plus_seconds(1_000_000_000));
         let verification =
             Some(Verification { phase: Phase::Verified, verified_at, ..Verification::default() });
@@ -130,14 +130,14 @@ impl Scene {
     }
 
     /// Follows the blocks in transit, as the controller does once it has observed Garage. Without this, none are.
-    pub fn following_transit(mut self) -> Self {
+    pub(crate) fn following_transit(mut self) -> Self {
         self.transit =
             transit::observe(&mut self.observation, &self.memory, &self.timings, Time::new(self.now));
         self
     }
 
     /// Reads the reports of a federation, as the controller does once it has observed Garage.
-    pub fn survey(&mut self, ledger: Result<&[Stored], &str>, probes: &[Probe], attempts: Attempts) {
+    pub(crate) fn survey(&mut self, ledger: Result<&[Stored], &str>, probes: &[Probe], attempts: Attempts) {
         let Self { observation, memory, timings, .. } = &*self;
         let survey =
             Survey::read(&Sources { observation, memory, ledger, probes, timings }, Time::new(self.now));

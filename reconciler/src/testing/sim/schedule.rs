@@ -507,7 +507,8 @@ fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
 }
 
 /// The shortest list of events (by leaving out) that still breaks the same family of invariants.
-pub fn shrink(schedule: &Schedule, mutation: Mutation) -> (Schedule, Violation) {
+#[cfg(test)]
+pub(crate) fn shrink(schedule: &Schedule, mutation: Mutation) -> (Schedule, Violation) {
     let mut best = schedule.clone();
     let Err(mut violation) = run(&best, mutation) else {
         let none = Violation { broken: Broken::NoProgress("nothing is broken".to_owned()), after: 0 };

@@ -149,7 +149,7 @@ impl World {
     }
 
     /// The reason of the condition, for short.
-    pub fn reason(&self) -> &str {
+    pub(crate) fn reason(&self) -> &str {
         self.site.condition.as_ref().map_or("", |c| c.reason.as_str())
     }
 
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// The administrator accepts the loss of metadata that the condition reports, with the code in its message.
-    pub fn accept_loss(&mut self) {
+    pub(crate) fn accept_loss(&mut self) {
         let message = self.site.condition.as_ref().map_or("", |c| c.message.as_str());
         let last_word = message.trim_end_matches(['`', ')']).rsplit(['=', ' ']).next();
         self.site.accepted_loss = last_word.map(str::to_owned);
@@ -192,7 +192,7 @@ impl World {
     }
 
     /// One reconcile: read, decide, write, launch, write. Returns what was broken.
-    pub fn pass(&mut self, fault: PassFault) -> Result<ProofDecision, Broken> {
+    pub(crate) fn pass(&mut self, fault: PassFault) -> Result<ProofDecision, Broken> {
         self.passes += 1;
         self.silent = match fault.read {
             ReadFault::Silent(x) => Some(x),

@@ -22,7 +22,7 @@ use crate::helper_pod::{self, await_deletion};
 use crate::restore::Disk;
 use crate::{Failure, print, request};
 use holdfast_crds::operations::replace_disk::{METADATA, Selection};
-pub use holdfast_reconciler::operations::replace_disk::backend::claims::kept;
+pub(crate) use holdfast_reconciler::operations::replace_disk::backend::claims::kept;
 use holdfast_reconciler::operations::replace_disk::backend::claims::plan::{
     self, ClaimAction, Found, Mounted,
 };
@@ -30,7 +30,7 @@ use holdfast_reconciler::operations::replace_disk::backend::claims::{Member, fre
 use holdfast_terminal::code;
 
 /// The flags of `replace-claims`.
-pub struct Options {
+pub(crate) struct Options {
     /// Which claims.
     pub new: Selection,
     /// The image of the Pod that edits the metadata; empty for the default.
@@ -57,7 +57,7 @@ impl Held {
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
         let (site, name) = Box::pin(held::read(api, cluster, word)).await?;
-        Self::of(api, site, &name, replaced).await
+        Box::pin(Self::of(api, site, &name, replaced)).await
     }
 
     async fn of(
@@ -148,7 +148,7 @@ impl<'a> Replacement<'a> {
 }
 
 /// `disk` for a member on claims: the manifest of a Job that works on its metadata claim.
-pub async fn disk_job(
+pub(crate) async fn disk_job(
     api: &Cluster,
     site: &Site,
     member: &MemberName,
@@ -192,7 +192,7 @@ pub async fn disk_job(
 }
 
 /// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.
-pub async fn access(
+pub(crate) async fn access(
     api: &Cluster,
     site: &Site,
     member: &MemberName,
@@ -214,7 +214,12 @@ pub async fn access(
 }
 
 /// Replaces the selected claims of a held member.
-pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options) -> Result<(), Failure> {
+pub(crate) async fn replace(
+    api: &Cluster,
+    cluster: &str,
+    word: &str,
+    options: &Options,
+) -> Result<(), Failure> {
     let new = &options.new;
     let replacement = Box::pin(Replacement::plan(api, cluster, word, new)).await?;
     let Replacement { held, steps, edited, .. } = &replacement;

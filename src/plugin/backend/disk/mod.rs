@@ -5,7 +5,7 @@ mod aside_tests;
 #[cfg(test)]
 mod tests;
 
-pub use holdfast_reconciler::operations::replace_disk::backend::disk::{New, access, helper, text};
+pub(crate) use holdfast_reconciler::operations::replace_disk::backend::disk::{New, access, helper, text};
 
 /// The value of `disk --new`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

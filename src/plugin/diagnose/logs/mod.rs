@@ -28,7 +28,7 @@ use holdfast_terminal::code;
 /// The arguments of `logs`.
 #[derive(Debug, Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// Only this member or gateway: its name, POOL/NODE, or the Node of a member (repeatable)
@@ -220,7 +220,7 @@ impl<W: Write> Printer<W> {
 }
 
 /// Prints the logs.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     Box::pin(print(api, arguments, std::io::stdout())).await
 }
 

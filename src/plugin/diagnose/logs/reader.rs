@@ -16,7 +16,7 @@ const SILENT: Duration = Duration::from_secs(60);
 
 /// One line, which need not be UTF-8. Lines are ordered by time.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Line {
+pub(crate) struct Line {
     /// When it was written. A message of the kubelet itself has the time of the line before it.
     pub time: Timestamp,
     bytes: Vec<u8>,
@@ -26,23 +26,23 @@ pub struct Line {
 
 impl Line {
     /// The line as the container wrote it, with its line end.
-    pub fn text(&self) -> &[u8] {
+    pub(crate) fn text(&self) -> &[u8] {
         &self.bytes[self.start..]
     }
 
     /// The same after the kubelet's time.
-    pub fn with_time(&self) -> &[u8] {
+    pub(crate) fn with_time(&self) -> &[u8] {
         &self.bytes
     }
 
     /// Whether the kubelet gave it a time.
-    pub const fn has_time(&self) -> bool {
+    pub(crate) const fn has_time(&self) -> bool {
         self.start > 0
     }
 }
 
 /// An open log.
-pub struct Reader {
+pub(crate) struct Reader {
     stream: LogStream,
     last: Timestamp,
     patience: Duration,
@@ -50,7 +50,7 @@ pub struct Reader {
 
 impl Reader {
     /// Opens the log of a container of the Pod.
-    pub async fn open(api: &Cluster, pod: &Pod, params: LogParams) -> Result<Self, Failure> {
+    pub(crate) async fn open(api: &Cluster, pod: &Pod, params: LogParams) -> Result<Self, Failure> {
         let params = LogParams { timestamps: true, ..params };
         let stream = api.log(&pod.namespace().unwrap_or_default(), &pod.name_any(), &params).await?;
         Ok(Self {
@@ -61,7 +61,7 @@ impl Reader {
     }
 
     /// The next line; `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<Line>, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Line>, Failure> {
         let mut bytes = Vec::new();
         match tokio::time::timeout(self.patience, self.stream.read_until(b'\n', &mut bytes)).await {
             Ok(Ok(0)) => return Ok(None),

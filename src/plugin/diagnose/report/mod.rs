@@ -29,7 +29,7 @@ use crate::{Failure, print};
 
 /// The arguments of `report`.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the GarageCluster [default: the only one in the namespace]
     cluster: Option<String>,
     /// Report only on the operator
@@ -50,7 +50,7 @@ pub struct Arguments {
 }
 
 /// Writes the archive. What cannot be read is listed in it, and is no failure.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let to_stdout = arguments.file.as_deref() == Some(Path::new("-"));
     if to_stdout && std::io::stdout().is_terminal() {
         return Err(Failure::error(

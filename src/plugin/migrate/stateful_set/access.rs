@@ -20,7 +20,7 @@ use holdfast_terminal::code;
 /// Garage cuts its lists at this length.
 const MOST: usize = 10_000;
 
-pub async fn print(facts: &Facts, target: &Target) -> Result<String, Failure> {
+pub(crate) async fn print(facts: &Facts, target: &Target) -> Result<String, Failure> {
     let processes = facts.processes();
     let answers = |it: &&Process| facts.answers.get(&it.pod).is_some_and(Result::is_ok);
     let process = processes.iter().find(answers).ok_or_else(|| {
@@ -57,7 +57,7 @@ fn object_name(wanted: &str, id: &str, used: &mut BTreeSet<String>) -> String {
 }
 
 /// Pure. A key's secret is never printed: a comment has the command that copies it into a Secret.
-pub fn manifests(
+pub(crate) fn manifests(
     facts: &Facts,
     tools: &Tools,
     process: &Process,

@@ -14,7 +14,7 @@ use crate::migrate::steps::{step, word, words};
 
 impl Plan<'_> {
     /// The lowest ordinal returns first, because a StatefulSet starts its Pods in order.
-    pub fn back(&self, found: &mut Findings) -> Outcome {
+    pub(crate) fn back(&self, found: &mut Findings) -> Outcome {
         let (facts, kubectl, set) = (self.facts, self.kubectl(), word(&self.facts.name));
         let created = |it: &Value| text(&it["metadata"]["creationTimestamp"]).to_owned();
         if let Some(service) = facts.all("Service").find(|it| {

@@ -15,7 +15,7 @@ use crate::migrate::inventory::{Inventory, is_deleted, items, name, text, title}
 use crate::migrate::{image, network};
 
 /// Garage 1 has neither the command nor the API that the move needs.
-pub fn version(workload: &Workload<'_>, config: Option<&Config>) -> Result<(), String> {
+pub(crate) fn version(workload: &Workload<'_>, config: Option<&Config>) -> Result<(), String> {
     let running = workload.facts.answers.values().flatten().find_map(|it| Version::parse(&it.version));
     let version = running.or_else(|| Version::of_image(text(&workload.garage["image"])));
     let lacks_command =
@@ -34,13 +34,13 @@ pub fn version(workload: &Workload<'_>, config: Option<&Config>) -> Result<(), S
 }
 
 /// A secret of which the site has no copy yet.
-pub struct Uncopied<'a> {
+pub(crate) struct Uncopied<'a> {
     pub kind: &'static Kind,
     pub source: Source<'a>,
 }
 
 /// Names the copy of each secret in the spec, and returns those that are missing.
-pub fn secrets<'a>(
+pub(crate) fn secrets<'a>(
     workload: &Workload<'a>,
     config: &'a Config,
     spec: &mut Value,
@@ -86,7 +86,12 @@ fn rewritten(facts: &Facts, source: &Source<'_>) -> Option<String> {
 }
 
 /// What would lose a claim, or start a member differently from its old Pod.
-pub fn objects(workload: &Workload<'_>, config: &Config, members: &[Member<'_>], found: &mut Findings) {
+pub(crate) fn objects(
+    workload: &Workload<'_>,
+    config: &Config,
+    members: &[Member<'_>],
+    found: &mut Findings,
+) {
     let (facts, spec, mut blockers) = (workload.facts, &workload.set["spec"], Vec::new());
     for when in ["whenScaled", "whenDeleted"]
         .into_iter()
@@ -179,7 +184,7 @@ fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> O
 }
 
 /// Checks the layout against the members. Returns the problems that end with time, or once a node is back.
-pub fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findings) -> Vec<String> {
+pub(crate) fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findings) -> Vec<String> {
     let mut waits: Vec<String> = members.iter().filter_map(|it| it.answer().err()).collect();
     let Some(newest) = workload.facts.garage() else { return waits };
     let layout = &newest.layout;
@@ -231,7 +236,7 @@ pub fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mut Findi
 }
 
 /// What admission would refuse.
-pub fn manifests(text: &str, found: &mut Findings) {
+pub(crate) fn manifests(text: &str, found: &mut Findings) {
     let errors = lint::lint("manifests", text, &Offline)
         .findings
         .into_iter()
@@ -240,7 +245,7 @@ pub fn manifests(text: &str, found: &mut Findings) {
 }
 
 /// The inventory as it would be with a member in the place of each old Pod.
-pub fn as_moved(workload: &Workload<'_>, config: &Config) -> Inventory {
+pub(crate) fn as_moved(workload: &Workload<'_>, config: &Config) -> Inventory {
     let (mut inventory, labels) = (workload.facts.inventory.clone(), services::member_labels(workload));
     let ports: Value =
         config.ports().map(|(name, number)| json!({"name": name, "containerPort": number})).collect();
@@ -252,7 +257,7 @@ pub fn as_moved(workload: &Workload<'_>, config: &Config) -> Inventory {
 }
 
 /// N102: what the members need and the old Pods did not.
-pub fn needs(workload: &Workload<'_>, config: &Config, spec: &Value, found: &mut Findings) {
+pub(crate) fn needs(workload: &Workload<'_>, config: &Config, spec: &Value, found: &mut Findings) {
     let (inventory, cluster) = (as_moved(workload, config), manifests::cluster(workload.facts, spec));
     found.warnings.extend(network::warnings(&inventory, &cluster));
     image::check(&inventory, &cluster, &workload.facts.site, found);

@@ -79,15 +79,15 @@ const KNOWN: [&str; 9] = [
 ];
 
 /// The parsed file.
-pub struct Config(Value);
+pub(crate) struct Config(Value);
 
 /// Whether an init container or an entry point must still replace a part of this text.
-pub fn is_placeholder(text: &str) -> bool {
+pub(crate) fn is_placeholder(text: &str) -> bool {
     text.contains("${") || text.contains("$(") || text.starts_with('$') || text.matches("__").count() > 1
 }
 
 /// Sets a field, given as `a.b`.
-pub fn set(spec: &mut Value, path: &str, value: impl Into<Value>) {
+pub(crate) fn set(spec: &mut Value, path: &str, value: impl Into<Value>) {
     *path.split('.').fold(spec, |parent, key| &mut parent[key]) = value.into();
 }
 
@@ -101,7 +101,7 @@ fn bytes(value: &Value) -> Option<u64> {
 }
 
 impl Config {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         toml::from_str(text).map(Self).map_err(|error| {
             let before = error.span().and_then(|it| text.get(..it.start)).unwrap_or_default();
             format!(
@@ -111,18 +111,18 @@ impl Config {
         })
     }
 
-    pub fn get(&self, path: &str) -> &Value {
+    pub(crate) fn get(&self, path: &str) -> &Value {
         path.split('.').fold(&self.0, |parent, key| &parent[key])
     }
 
     /// The name of each port that Garage listens on, with its number.
-    pub fn ports(&self) -> impl Iterator<Item = (&'static str, u16)> {
+    pub(crate) fn ports(&self) -> impl Iterator<Item = (&'static str, u16)> {
         let port = |key: &str| Some(self.get(key).as_str()?.parse::<SocketAddr>().ok()?.port());
         LISTENERS.into_iter().filter_map(move |(key, _, name)| Some((name, port(key)?)))
     }
 
     /// The engine under the name that the spec has for it.
-    pub fn engine(&self) -> &str {
+    pub(crate) fn engine(&self) -> &str {
         match self.get("db_engine").as_str().unwrap_or("lmdb") {
             "heed" => "lmdb",
             "sqlite3" | "rusqlite" => "sqlite",
@@ -141,7 +141,7 @@ impl Config {
     }
 
     /// The spec with the same settings.
-    pub fn spec(&self, found: &mut Findings) -> Value {
+    pub(crate) fn spec(&self, found: &mut Findings) -> Value {
         // The default of a new site would fill a small metadata disk.
         let mut spec = json!({"storage": {"layoutPolicy": "Manual", "metadataAutoSnapshotInterval": ""}});
         let mut dropped = Vec::new();

@@ -25,7 +25,7 @@ const FENCE: [Resource<'_>; 2] = [
 
 /// Everything that was read. It has no `Debug`, because it contains secrets.
 #[derive(Default, Clone)]
-pub struct Facts {
+pub(crate) struct Facts {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
@@ -46,7 +46,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    pub async fn read(
+    pub(crate) async fn read(
         api: &Cluster,
         target: &Target,
         set: &str,
@@ -139,26 +139,26 @@ impl Facts {
         Ok(())
     }
 
-    pub fn all<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+    pub(crate) fn all<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Value> {
         self.objects.iter().filter(move |it| it["kind"] == kind)
     }
 
-    pub fn get(&self, kind: &str, wanted: &str) -> Option<&Value> {
+    pub(crate) fn get(&self, kind: &str, wanted: &str) -> Option<&Value> {
         self.objects.iter().find(|it| it["kind"] == kind && name(it) == wanted)
     }
 
-    pub fn cluster(&self) -> Option<&Value> {
+    pub(crate) fn cluster(&self) -> Option<&Value> {
         self.inventory.clusters.iter().find(|it| namespace(it) == self.namespace && name(it) == self.site)
     }
 
     /// The GarageNodes of the site, which can exist without its GarageCluster.
-    pub fn garage_nodes(&self) -> impl Iterator<Item = &Value> {
+    pub(crate) fn garage_nodes(&self) -> impl Iterator<Item = &Value> {
         let site = serde_json::json!({"metadata": {"name": self.site, "namespace": self.namespace}});
         self.inventory.nodes.iter().filter(move |it| belongs_to(it, &site))
     }
 
     /// The Pods of the StatefulSet.
-    pub fn old_pods(&self) -> impl Iterator<Item = &Value> {
+    pub(crate) fn old_pods(&self) -> impl Iterator<Item = &Value> {
         self.all("Pod").filter(|pod| {
             let mut owners = items(&pod["metadata"]["ownerReferences"]);
             owners.any(|it| it["kind"] == "StatefulSet" && it["name"] == *self.name)
@@ -166,7 +166,7 @@ impl Facts {
     }
 
     /// The old and the new Pods in which Garage runs.
-    pub fn processes(&self) -> Vec<Process> {
+    pub(crate) fn processes(&self) -> Vec<Process> {
         let is_new = |pod: &&Value| {
             label_of(pod, label::CLUSTER) == Some(&self.site) && label_of(pod, label::NODE).is_some()
         };
@@ -186,7 +186,7 @@ impl Facts {
     }
 
     /// The answer with the newest layout.
-    pub fn garage(&self) -> Option<&Answer> {
+    pub(crate) fn garage(&self) -> Option<&Answer> {
         self.answers.values().flatten().max_by_key(|it| it.layout.version)
     }
 }

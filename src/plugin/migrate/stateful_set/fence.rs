@@ -13,18 +13,18 @@ use crate::migrate::inventory::{name, text};
 use crate::migrate::steps::{Tools, words};
 
 /// The names of the two policies, which their bindings share. The digest keeps the pairs of a namespace and a name apart.
-pub fn names(Facts { namespace, name, .. }: &Facts) -> [String; 2] {
+pub(crate) fn names(Facts { namespace, name, .. }: &Facts) -> [String; 2] {
     let digest = h16(&format!("{namespace}/{name}"));
     ["nodes", "pods"].map(|by| format!("garage-holdfast-moved-{name}-{digest:.8}-{by}"))
 }
 
 /// Whether both policies and both bindings exist.
-pub fn is_complete(facts: &Facts) -> bool {
+pub(crate) fn is_complete(facts: &Facts) -> bool {
     facts.fence.len() == 4
 }
 
 /// The command that deletes those that exist.
-pub fn delete(facts: &Facts, tools: &Tools) -> Option<String> {
+pub(crate) fn delete(facts: &Facts, tools: &Tools) -> Option<String> {
     let title = |it: &Value| format!("{}/{}", text(&it["kind"]).to_lowercase(), name(it));
     let all: Vec<String> = facts.fence.iter().rev().map(title).collect();
     (!all.is_empty()).then(|| format!("{} delete {}", tools.kubectl(), words(all.iter().map(String::as_str))))
@@ -34,7 +34,7 @@ pub fn delete(facts: &Facts, tools: &Tools) -> Option<String> {
 /// the member's Pod exists, which outlives a deleted GarageNode. Each knows a member by its name or by a claim.
 ///
 /// `None` if neither the StatefulSet nor an earlier policy shows the labels of the old Pods.
-pub fn manifests(facts: &Facts) -> Option<String> {
+pub(crate) fn manifests(facts: &Facts) -> Option<String> {
     let Facts { name: set, site, .. } = facts;
     let earlier = facts.fence.iter().map(|it| &it["spec"]["matchConstraints"]["objectSelector"]);
     let selector =

@@ -12,11 +12,11 @@ use crate::cli::Target;
 use crate::diagnose::{exec, json_api};
 
 /// How many runs of `kubectl exec` are under way at once.
-pub const AT_ONCE: usize = 8;
+pub(crate) const AT_ONCE: usize = 8;
 
 /// A running Garage.
 #[derive(Debug, Clone)]
-pub struct Process {
+pub(crate) struct Process {
     pub namespace: String,
     pub pod: String,
     pub container: String,
@@ -25,7 +25,7 @@ pub struct Process {
 }
 
 #[derive(Debug, Clone, Deserialize)]
-pub struct Role {
+pub(crate) struct Role {
     pub id: NodeId,
     pub zone: String,
     pub capacity: Option<u64>,
@@ -34,7 +34,7 @@ pub struct Role {
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Layout {
+pub(crate) struct Layout {
     pub version: u64,
     pub roles: Vec<Role>,
     pub staged_role_changes: Vec<Value>,
@@ -42,14 +42,14 @@ pub struct Layout {
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub available: u64,
     pub total: u64,
 }
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Peer {
+pub(crate) struct Peer {
     pub id: NodeId,
     pub is_up: bool,
     pub last_seen_secs_ago: Option<u64>,
@@ -58,7 +58,7 @@ pub struct Peer {
 
 /// What one process says.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub(crate) struct Answer {
     pub id: NodeId,
     pub version: String,
     pub engine: String,
@@ -70,18 +70,18 @@ pub struct Answer {
 
 impl Answer {
     /// Garage shows a node as up for over a minute after its connection has died, but hears from a live one every 16 seconds.
-    pub fn sees(&self, id: NodeId) -> bool {
+    pub(crate) fn sees(&self, id: NodeId) -> bool {
         self.peers.iter().any(|it| it.id == id && it.is_up && it.last_seen_secs_ago <= Some(20))
     }
 }
 
 impl Process {
     /// The arguments of Garage before its subcommand.
-    pub fn flags(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn flags(&self) -> impl Iterator<Item = &str> {
         self.config.iter().flat_map(|file| ["-c", file.as_str()])
     }
 
-    pub async fn call<T: DeserializeOwned>(
+    pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         target: &Target,
         endpoint: &str,
@@ -133,7 +133,10 @@ impl Process {
     }
 }
 
-pub async fn ask_all(target: &Target, processes: &[Process]) -> BTreeMap<String, Result<Answer, String>> {
+pub(crate) async fn ask_all(
+    target: &Target,
+    processes: &[Process],
+) -> BTreeMap<String, Result<Answer, String>> {
     let asked = processes.iter().map(async |it| (it.pod.clone(), it.ask(target).await));
     // Each process is asked four things at once.
     futures::stream::iter(asked).buffered(AT_ONCE / 4).collect().await

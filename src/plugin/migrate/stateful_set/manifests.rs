@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::facts::Facts;
 use super::members::Member;
 
-pub fn cluster(facts: &Facts, spec: &Value) -> Value {
+pub(crate) fn cluster(facts: &Facts, spec: &Value) -> Value {
     let metadata = json!({"name": facts.site, "namespace": facts.namespace});
     json!({"apiVersion": format!("{GROUP}/v1beta2"), "kind": "GarageCluster", "metadata": metadata, "spec": spec})
 }
@@ -33,11 +33,11 @@ fn garage_node(facts: &Facts, member: &Member<'_>) -> Option<Value> {
 }
 
 /// What goes into Git. `None` while the role of a member is not known.
-pub fn site(facts: &Facts, spec: &Value, members: &[Member<'_>]) -> Option<String> {
+pub(crate) fn site(facts: &Facts, spec: &Value, members: &[Member<'_>]) -> Option<String> {
     let nodes: Vec<Value> = members.iter().map(|it| garage_node(facts, it)).collect::<Option<_>>()?;
     Some(documents([cluster(facts, spec)].into_iter().chain(nodes)))
 }
 
-pub fn documents(objects: impl Iterator<Item = Value>) -> String {
+pub(crate) fn documents(objects: impl Iterator<Item = Value>) -> String {
     objects.map(|it| to_yaml(&it)).collect::<Vec<_>>().join("---\n")
 }

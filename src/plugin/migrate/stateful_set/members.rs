@@ -13,7 +13,7 @@ use super::workload::Workload;
 use crate::migrate::inventory::{label_of, name, text};
 
 /// One ordinal of the StatefulSet.
-pub struct Member<'a> {
+pub(crate) struct Member<'a> {
     facts: &'a Facts,
     pub ordinal: usize,
     /// The claims of its metadata and of its data.
@@ -25,7 +25,11 @@ pub struct Member<'a> {
 }
 
 /// One member for each ordinal that has a Pod or a GarageNode, and at least `fewest`.
-pub fn read<'a>(workload: &Workload<'a>, config: &Config, fewest: usize) -> Result<Vec<Member<'a>>, String> {
+pub(crate) fn read<'a>(
+    workload: &Workload<'a>,
+    config: &Config,
+    fewest: usize,
+) -> Result<Vec<Member<'a>>, String> {
     let facts = workload.facts;
     let claim = |node: &'a Value| text(&node["spec"]["storage"]["metadata"]["existingClaim"]);
     let ordinal = |text: &str| text.rsplit_once(&format!("{}-", facts.name))?.1.parse::<usize>().ok();
@@ -47,21 +51,21 @@ pub fn read<'a>(workload: &Workload<'a>, config: &Config, fewest: usize) -> Resu
 }
 
 impl<'a> Member<'a> {
-    pub fn old_name(&self) -> String {
+    pub(crate) fn old_name(&self) -> String {
         format!("{}-{}", self.facts.name, self.ordinal)
     }
 
-    pub fn node_name(&self) -> String {
+    pub(crate) fn node_name(&self) -> String {
         self.node
             .map_or_else(|| format!("{}-node-{}", self.facts.site, self.ordinal), |it| name(it).to_owned())
     }
 
-    pub fn pod(&self) -> Option<&'a Value> {
+    pub(crate) fn pod(&self) -> Option<&'a Value> {
         self.old.or(self.new)
     }
 
     /// What its process says, or why that is not known.
-    pub fn answer(&self) -> Result<&'a Answer, String> {
+    pub(crate) fn answer(&self) -> Result<&'a Answer, String> {
         let pod = self.pod().map_or_else(|| self.old_name(), |it| name(it).to_owned());
         match self.facts.answers.get(&pod) {
             Some(Ok(answer)) => Ok(answer),
@@ -74,26 +78,26 @@ impl<'a> Member<'a> {
     }
 
     /// The identity in the annotation of its GarageNode, and the UID of the claim that this is about.
-    pub fn declared(&self) -> Option<(NodeId, String)> {
+    pub(crate) fn declared(&self) -> Option<(NodeId, String)> {
         GarageNode::deserialize(self.node?).ok()?.moved_in().map(|(id, uid)| (id, uid.to_owned()))
     }
 
     /// The old Pod is the authority while it runs.
-    pub fn id(&self) -> Option<NodeId> {
+    pub(crate) fn id(&self) -> Option<NodeId> {
         let running = self.answer().ok().map(|it| it.id);
         running.filter(|_| self.old.is_some()).or_else(|| Some(self.declared()?.0)).or(running)
     }
 
-    pub fn role(&self) -> Option<&'a Role> {
+    pub(crate) fn role(&self) -> Option<&'a Role> {
         self.facts.garage()?.layout.roles.iter().find(|it| Some(it.id) == self.id())
     }
 
-    pub fn claim_uid(&self) -> &'a str {
+    pub(crate) fn claim_uid(&self) -> &'a str {
         self.facts.get("PersistentVolumeClaim", &self.claims[0]).map_or("", |it| text(&it["metadata"]["uid"]))
     }
 
     /// Whether the operator sends clients to it.
-    pub fn serves(&self) -> bool {
+    pub(crate) fn serves(&self) -> bool {
         self.new.is_some_and(|pod| label_of(pod, label::API_SERVING).is_some())
     }
 }

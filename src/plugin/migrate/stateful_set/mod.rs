@@ -29,7 +29,7 @@ use holdfast_terminal::code;
 
 /// The arguments of `migrate` for a StatefulSet.
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Move the Garage that this StatefulSet runs, such as that of Garage's Helm chart
     #[arg(long = "statefulset", value_name = "NAME")]
     pub stateful_set: Option<String>,
@@ -52,7 +52,7 @@ enum Manifests {
 }
 
 /// Prints the report or the manifests. With `verify`, only a complete move is a success.
-pub async fn run(
+pub(crate) async fn run(
     api: &Cluster,
     target: &Target,
     name: &str,

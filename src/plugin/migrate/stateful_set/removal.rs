@@ -16,7 +16,7 @@ use crate::migrate::steps::{Tools, step, word, words};
 use crate::migrate::{Direction, Verdict};
 
 /// What is left once the StatefulSet is gone.
-pub fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Result<Outcome, String> {
+pub(crate) fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Result<Outcome, String> {
     let cluster = facts.cluster().ok_or_else(|| {
         format!(
             "it is gone, and so is GarageCluster {}; apply the manifests of one of them again",
@@ -57,7 +57,7 @@ pub fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Resu
 
 impl Plan<'_> {
     /// The StatefulSet goes last, so that these steps are printed until all have run.
-    pub fn finish(&self, found: &mut Findings) -> Outcome {
+    pub(crate) fn finish(&self, found: &mut Findings) -> Outcome {
         let (facts, kubectl) = (self.facts, self.kubectl());
         let tag = ClusterId::new(facts.namespace.clone(), facts.site.clone(), "").cluster_tag();
         if self.members.iter().any(|it| it.role().is_none_or(|role| !role.tags.contains(&tag))) {

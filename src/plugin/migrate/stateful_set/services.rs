@@ -12,7 +12,7 @@ use crate::migrate::inventory::{items, label_of, name, text};
 use crate::migrate::steps::{word, words};
 
 /// The labels that every member's Pod has.
-pub fn member_labels(workload: &Workload<'_>) -> Value {
+pub(crate) fn member_labels(workload: &Workload<'_>) -> Value {
     let mut all = workload.pod_labels();
     all.extend(labels::cluster(&ClusterId::new("", workload.facts.site.clone(), "")));
     all.extend(
@@ -31,7 +31,7 @@ fn selector(service: &Value) -> impl Iterator<Item = (&String, &Value)> {
 }
 
 /// The Services that lead to the old Pods, and that the operator has not taken over.
-pub fn of_old_pods<'a>(workload: &Workload<'a>) -> Vec<&'a Value> {
+pub(crate) fn of_old_pods<'a>(workload: &Workload<'a>) -> Vec<&'a Value> {
     let facts = workload.facts;
     let selects = |service: &&Value| {
         let mut pods = facts.old_pods().chain([&workload.set["spec"]["template"]]);
@@ -59,7 +59,7 @@ fn own_name(config: &Config, port: &Value) -> Option<&'static str> {
 }
 
 /// Checks that each Service reaches the members too, and gives the spec the settings of the one that the operator takes over.
-pub fn check(workload: &Workload<'_>, config: &Config, spec: &mut Value, found: &mut Findings) {
+pub(crate) fn check(workload: &Workload<'_>, config: &Config, spec: &mut Value, found: &mut Findings) {
     let (facts, labels, old) = (workload.facts, member_labels(workload), of_old_pods(workload));
     for service in &old {
         let title = format!("Service {}", name(service));
@@ -155,7 +155,7 @@ fn check_ports(facts: &Facts, config: &Config, service: &Value, found: &mut Find
 }
 
 /// The commands that hand over the Services with the operator's names, and keep the others away from members that cannot serve.
-pub fn hand_over(workload: &Workload<'_>, config: &Config, kubectl: &str) -> Vec<String> {
+pub(crate) fn hand_over(workload: &Workload<'_>, config: &Config, kubectl: &str) -> Vec<String> {
     let (facts, mut commands) = (workload.facts, Vec::new());
     let (own, others): (Vec<&Value>, Vec<&Value>) =
         of_old_pods(workload).into_iter().partition(|it| own_names(facts).iter().any(|own| own == name(it)));

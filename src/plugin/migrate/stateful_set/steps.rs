@@ -20,7 +20,7 @@ use crate::migrate::steps::{Instruction, Tools, step, word, words};
 use crate::migrate::{Direction, Verdict, image};
 
 /// The result of one run.
-pub struct Report {
+pub(crate) struct Report {
     pub verdict: Verdict,
     pub found: Findings,
     pub conclusion: String,
@@ -29,17 +29,17 @@ pub struct Report {
     pub manifests: Option<String>,
 }
 
-pub type Outcome = (Verdict, String, Vec<Instruction>);
+pub(crate) type Outcome = (Verdict, String, Vec<Instruction>);
 
-pub fn blocked() -> Outcome {
+pub(crate) fn blocked() -> Outcome {
     (Verdict::Blocked, "Do not continue yet. This command has changed nothing.".to_owned(), Vec::new())
 }
 
-pub fn waiting(steps: Vec<Instruction>) -> Outcome {
+pub(crate) fn waiting(steps: Vec<Instruction>) -> Outcome {
     (Verdict::Adopting, "Stop no other Pod yet. Run this command again in a minute.".to_owned(), steps)
 }
 
-pub fn next(steps: Vec<Instruction>) -> Outcome {
+pub(crate) fn next(steps: Vec<Instruction>) -> Outcome {
     (
         Verdict::Ready,
         "This command has changed nothing. Run these steps, and then run it again:".to_owned(),
@@ -47,7 +47,7 @@ pub fn next(steps: Vec<Instruction>) -> Outcome {
     )
 }
 
-pub fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
+pub(crate) fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
     let (mut found, mut manifests) = (Findings::default(), None);
     let outcome = match &facts.set {
         None => after_removal(facts, tools, direction),
@@ -81,7 +81,7 @@ pub fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
 }
 
 /// A StatefulSet that can be read, and where its nodes run.
-pub struct Plan<'a> {
+pub(crate) struct Plan<'a> {
     pub facts: &'a Facts,
     pub workload: Workload<'a>,
     pub config: &'a Config,
@@ -90,11 +90,11 @@ pub struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    pub fn kubectl(&self) -> String {
+    pub(crate) fn kubectl(&self) -> String {
         self.tools.kubectl_in(&self.facts.namespace)
     }
 
-    pub fn installation(&self) -> Installation<'_> {
+    pub(crate) fn installation(&self) -> Installation<'_> {
         Installation::new(&self.facts.inventory, "garage", self.workload.set)
     }
 
@@ -188,7 +188,7 @@ impl Plan<'_> {
     }
 
     /// An old and a new Pod do not find each other if both have a new address.
-    pub fn connect(&self) -> Option<Instruction> {
+    pub(crate) fn connect(&self) -> Option<Instruction> {
         let running = || self.members.iter().filter_map(|it| Some((it, it.answer().ok()?)));
         let port = self.config.ports().find(|(name, _)| *name == "rpc")?.1;
         let (first, view) = running().next()?;
@@ -280,7 +280,7 @@ impl Plan<'_> {
     }
 
     /// Keeps a GitOps tool from restoring the replicas, and from pruning what the site keeps.
-    pub fn suspend(&self) -> Option<Instruction> {
+    pub(crate) fn suspend(&self) -> Option<Instruction> {
         let GitOps { name: tool, protection: (key, value) } = self.installation().gitops?;
         let claims = self
             .members

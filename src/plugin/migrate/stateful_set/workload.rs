@@ -14,7 +14,7 @@ use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{items, label_of, name, text};
 
 /// One of Garage's secrets.
-pub struct Kind {
+pub(crate) struct Kind {
     /// Its key in the copy.
     pub key: &'static str,
     /// Its field in the spec.
@@ -23,7 +23,7 @@ pub struct Kind {
     variable: &'static str,
 }
 
-pub const SECRETS: [Kind; 3] = [
+pub(crate) const SECRETS: [Kind; 3] = [
     Kind {
         key: "rpc-secret",
         field: "network.rpcSecretRef",
@@ -46,14 +46,14 @@ pub const SECRETS: [Kind; 3] = [
 
 impl Kind {
     /// The name of the copy. The Secret of a chart goes with its release, and can have a name that the operator uses.
-    pub fn copy(&self, site: &str) -> String {
+    pub(crate) fn copy(&self, site: &str) -> String {
         format!("{site}-own-{}", self.key)
     }
 }
 
 /// Where the old Pods get a text from.
 #[derive(Clone)]
-pub enum Source<'a> {
+pub(crate) enum Source<'a> {
     /// The kind and the name of an object, and a key in it.
     Entry(&'static str, &'a str, &'a str),
     /// It is written in the file or in the template.
@@ -76,7 +76,7 @@ const UNSUPPORTED: [&str; 7] =
 const VARIABLES: [&str; 3] = ["TZ", "RUST_BACKTRACE", "GARAGE_ALLOW_WORLD_READABLE_SECRETS"];
 
 /// The container that runs Garage.
-pub fn container(pod: &Value) -> Option<&Value> {
+pub(crate) fn container(pod: &Value) -> Option<&Value> {
     let all = || items(&pod["containers"]);
     let by_image = all().find(|it| repository(text(&it["image"])).ends_with("garage"));
     by_image.or_else(|| all().find(|it| it["name"] == "garage" || it["command"][0] == "/garage"))
@@ -87,13 +87,13 @@ fn words(container: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// The configuration file on the command line.
-pub fn config_flag(container: &Value) -> Option<&str> {
+pub(crate) fn config_flag(container: &Value) -> Option<&str> {
     let joined = words(container).find_map(|it| it.strip_prefix("--config="));
     joined.or_else(|| words(container).skip_while(|it| !["-c", "--config"].contains(it)).nth(1))
 }
 
 /// The kind and the name of each ConfigMap and Secret that the Pod uses.
-pub fn sources(pod: &Value) -> BTreeSet<(&'static str, String)> {
+pub(crate) fn sources(pod: &Value) -> BTreeSet<(&'static str, String)> {
     let containers = || items(&pod["containers"]).chain(items(&pod["initContainers"]));
     let variables =
         containers().flat_map(|it| items(&it["env"])).map(|it| &it["valueFrom"]["secretKeyRef"]["name"]);
@@ -112,7 +112,7 @@ fn object_of(volume: &Value) -> Option<(&'static str, &str, &Value)> {
 }
 
 /// The value of an entry in a ConfigMap or a Secret.
-pub fn value(facts: &Facts, source: &Source<'_>) -> Option<String> {
+pub(crate) fn value(facts: &Facts, source: &Source<'_>) -> Option<String> {
     match *source {
         Source::Literal(value) => Some(value.to_owned()),
         Source::Entry("Secret", name, key) => {
@@ -125,7 +125,7 @@ pub fn value(facts: &Facts, source: &Source<'_>) -> Option<String> {
 
 /// The StatefulSet, and its container that runs Garage.
 #[derive(Clone, Copy)]
-pub struct Workload<'a> {
+pub(crate) struct Workload<'a> {
     pub facts: &'a Facts,
     pub set: &'a Value,
     pub pod: &'a Value,
@@ -133,7 +133,7 @@ pub struct Workload<'a> {
 }
 
 impl<'a> Workload<'a> {
-    pub fn new(facts: &'a Facts, set: &'a Value) -> Result<Self, String> {
+    pub(crate) fn new(facts: &'a Facts, set: &'a Value) -> Result<Self, String> {
         let pod = &set["spec"]["template"]["spec"];
         let garage = container(pod).ok_or("none of its containers runs Garage; name another StatefulSet")?;
         if garage["command"][0].as_str().is_some_and(|it| it != "/garage") {
@@ -195,7 +195,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The init container that writes the configuration file, as in the chart.
-    pub fn renderer(&self) -> Option<&'a Value> {
+    pub(crate) fn renderer(&self) -> Option<&'a Value> {
         let (mount, _) = self.mount(self.config_path())?;
         self.volume(&mount["name"])?["emptyDir"].as_object()?;
         items(&self.pod["initContainers"])
@@ -203,7 +203,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The file that Garage reads, or the one from which an init container writes that.
-    pub fn config_source(&self) -> Option<Source<'a>> {
+    pub(crate) fn config_source(&self) -> Option<Source<'a>> {
         let template = |mount: &'a Value| {
             let (kind, name, _) = object_of(self.volume(&mount["name"])?)?;
             let mut keys = self.facts.get(kind, name)?["data"].as_object()?.keys();
@@ -213,7 +213,7 @@ impl<'a> Workload<'a> {
         self.file(self.config_path()).or_else(|| items(&self.renderer()?["volumeMounts"]).find_map(template))
     }
 
-    pub fn config(&self) -> Result<Config, String> {
+    pub(crate) fn config(&self) -> Result<Config, String> {
         let text = self.config_source().and_then(|it| value(self.facts, &it));
         let missing = || {
             format!("{} comes from no ConfigMap or Secret that exists; mount it from one", self.config_path())
@@ -222,7 +222,7 @@ impl<'a> Workload<'a> {
     }
 
     /// Where Garage gets a secret from, in its own order of precedence. `None` if it has none.
-    pub fn secret(&self, kind: &Kind, config: &'a Config) -> Result<Option<Source<'a>>, String> {
+    pub(crate) fn secret(&self, kind: &Kind, config: &'a Config) -> Result<Option<Source<'a>>, String> {
         let unknown =
             || format!("its {} comes from no Secret that exists; set {} from one", kind.key, kind.variable);
         let file = self.literal(&format!("{}_FILE", kind.variable));
@@ -249,7 +249,7 @@ impl<'a> Workload<'a> {
     }
 
     /// The claim on which the Pod with this ordinal has the directory of a setting.
-    pub fn claim(&self, config: &'a Config, setting: &str, ordinal: usize) -> Result<String, String> {
+    pub(crate) fn claim(&self, config: &'a Config, setting: &str, ordinal: usize) -> Result<String, String> {
         let path = config.get(setting).as_str().ok_or_else(|| {
             format!("{setting} is not one directory, which this command needs; write the GarageNodes yourself, or copy the objects")
         })?;
@@ -279,13 +279,13 @@ impl<'a> Workload<'a> {
     }
 
     /// The labels that carry over. Other Services and NetworkPolicies may select them.
-    pub fn pod_labels(&self) -> Map<String, Value> {
+    pub(crate) fn pod_labels(&self) -> Map<String, Value> {
         let is_kept = |key: &str| !is_reserved(key) && key != "helm.sh/chart" && !key.ends_with("/version");
         filtered(&self.set["spec"]["template"]["metadata"]["labels"], is_kept)
     }
 
     /// Adds the fields of the Pod to the spec.
-    pub fn fill(&self, spec: &mut Value, found: &mut Findings) {
+    pub(crate) fn fill(&self, spec: &mut Value, found: &mut Findings) {
         let Self { pod, garage, facts, .. } = *self;
         let is_stamp = |key: &str| key.starts_with("checksum/") || key.ends_with("/restartedAt");
         let annotations =
@@ -345,12 +345,12 @@ impl<'a> Workload<'a> {
     }
 }
 
-pub fn filtered(map: &Value, keeps: impl Fn(&str) -> bool) -> Map<String, Value> {
+pub(crate) fn filtered(map: &Value, keeps: impl Fn(&str) -> bool) -> Map<String, Value> {
     let entries = map.as_object().into_iter().flatten().filter(|(key, _)| keeps(key));
     entries.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-pub fn is_empty(value: &Value) -> bool {
+pub(crate) fn is_empty(value: &Value) -> bool {
     value.is_null()
         || value.as_array().is_some_and(Vec::is_empty)
         || value.as_object().is_some_and(Map::is_empty)

@@ -7,7 +7,7 @@ use holdfast_crds::reports::health::MemberHealth;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::node::{GarageNode, PartitionStatus};
 use holdfast_crds::resources::v1beta2::GarageCluster;
-pub use holdfast_reconciler::site_requests::content::*;
+pub(crate) use holdfast_reconciler::site_requests::content::*;
 use holdfast_terminal::disks::{self, Disks, Finding, Space};
 use jiff::Timestamp;
 
@@ -17,7 +17,7 @@ use crate::verdict::condition;
 use holdfast_terminal::style::Style;
 
 /// The disks of a site's storage nodes. `nodes` are its GarageNodes.
-pub fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
+pub(crate) fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
     let space = |disk: &PartitionStatus| {
         let (total, available) = (disk.total.as_ref()?, disk.available.as_ref()?);
         Some(Space { total_bytes: total.bytes().ok()?, available_bytes: available.bytes().ok()? })
@@ -41,12 +41,12 @@ pub fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
 }
 
 /// What needs attention on the disks of one of a site's nodes.
-pub fn findings(report: &Report, node: &Disks, now: Time) -> Vec<Finding> {
+pub(crate) fn findings(report: &Report, node: &Disks, now: Time) -> Vec<Finding> {
     node.findings(&format!("kubectl holdfast verify -n {} {} --content", report.namespace, report.name), now)
 }
 
 /// The disks in `status`: a table, and what needs attention.
-pub fn text(report: &Report, style: Style, now: Timestamp) -> String {
+pub(crate) fn text(report: &Report, style: Style, now: Timestamp) -> String {
     if report.disks.is_empty() {
         return String::new();
     }
@@ -60,7 +60,7 @@ pub fn text(report: &Report, style: Style, now: Timestamp) -> String {
 }
 
 /// W9: what is known of the copies that remain when the disk of `identity` is wiped. `how` says how to have them read.
-pub fn offer(site: &Site, identity: NodeId, how: &str, now: Time) -> String {
+pub(crate) fn offer(site: &Site, identity: NodeId, how: &str, now: Time) -> String {
     let last_read =
         disks::last_read(&disks(&site.cluster, &site.members().collect::<Vec<_>>()), identity, now);
     match condition(&site.cluster, ConditionType::ContentVerified) {

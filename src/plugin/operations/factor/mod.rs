@@ -21,7 +21,7 @@ use holdfast_terminal::code;
 
 /// The command line.
 #[derive(Debug, clap::Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfSite,
     /// The factor that the members run with
@@ -57,7 +57,7 @@ struct Edit {
 }
 
 /// Runs the command.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let name = arguments.of.site(api).await?;
     let site = Box::pin(api.site(&name)).await?;
     let edit = match arguments.from.zip(arguments.to) {
@@ -83,7 +83,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// `withdraw raise-replication-factor`, while the factor has to return with it.
-pub async fn withdraw(api: &Cluster, site: &Site, dry_run: bool) -> Result<(), Failure> {
+pub(crate) async fn withdraw(api: &Cluster, site: &Site, dry_run: bool) -> Result<(), Failure> {
     perform(api, site, &roll_back(site)?, false, dry_run).await
 }
 
@@ -189,7 +189,7 @@ fn raise(site: &Site, request: FactorRequest, replicas: Option<usize>) -> Result
 }
 
 /// The request that the operator has not taken past the point of no return.
-pub fn reversible(cluster: &GarageCluster) -> Option<FactorRequest> {
+pub(crate) fn reversible(cluster: &GarageCluster) -> Option<FactorRequest> {
     let request = cluster.factor_request()?.ok()?;
     match cluster.factor_change().filter(|change| change.phase.is_open()) {
         Some(change) => change.phase.is_reversible().then_some(request),
@@ -233,7 +233,7 @@ fn roll_back(site: &Site) -> Result<Edit, Failure> {
 }
 
 /// While all members restart, the other conditions advise steps that would be wrong. The change itself comes first instead.
-pub fn lead(cluster: &GarageCluster, conditions: &mut [report::Condition]) {
+pub(crate) fn lead(cluster: &GarageCluster, conditions: &mut [report::Condition]) {
     let is_interrupted = |phase: FactorPhase| {
         phase.is_closed() || matches!(phase, FactorPhase::Opening | FactorPhase::RollingBack)
     };
@@ -251,7 +251,7 @@ pub fn lead(cluster: &GarageCluster, conditions: &mut [report::Condition]) {
 }
 
 /// The verdict of `wait --for factor`.
-pub fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     let (request, change) = (cluster.factor_request().and_then(Result::ok), cluster.factor_change());
     let reported = condition(cluster, ConditionType::ReplicationFactorRaised);

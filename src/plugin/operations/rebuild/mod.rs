@@ -2,7 +2,7 @@
 //!
 //! [`request`] plans the request and [`next`] decides what is shown; both are pure. [`run`] reads the cluster.
 
-pub mod next;
+pub(crate) mod next;
 mod request;
 mod run;
 #[cfg(test)]
@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use holdfast_crds::text::units::Quantity;
 
-pub use self::next::verdict;
-pub use self::run::run;
+pub(crate) use self::next::verdict;
+pub(crate) use self::run::run;
 use crate::cli::Operator;
 use crate::operands::OfSite;
 
 /// The command line.
 #[derive(Debug, clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfSite,
     /// Give the members this database engine

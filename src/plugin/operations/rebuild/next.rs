@@ -16,7 +16,7 @@ const UNSEEN: &str = "the operator has not seen the request yet";
 
 /// What happens next.
 #[derive(Debug, PartialEq)]
-pub enum Next {
+pub(crate) enum Next {
     /// Follow this turn.
     Follow(Box<Record>),
     /// Follow the checks before the next turn.
@@ -39,7 +39,7 @@ fn current(cluster: &GarageCluster) -> Option<&Condition> {
 }
 
 /// `token` is the rebuild that the command follows. An error ends the command.
-pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
+pub(crate) fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
     let (cluster, arguments) = (&site.cluster, site.arguments());
     // U7: neither a pause nor a withdrawal leaves a member out of service.
     if let Some(turn) =
@@ -105,7 +105,7 @@ pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
 }
 
 /// `wait --for rebuild`.
-pub fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     let is = |it: &Condition, reason: Reason| it.reason == reason.as_str();
     match current(cluster) {

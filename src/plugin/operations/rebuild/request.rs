@@ -21,7 +21,7 @@ use holdfast_terminal::code;
 
 /// What an invocation does before the first turn.
 #[derive(Debug)]
-pub struct Intent {
+pub(crate) struct Intent {
     /// The merge patch of the GarageCluster, unless the rebuild is requested already.
     pub patch: Option<Value>,
     /// The GarageCluster with its new spec.
@@ -78,7 +78,7 @@ fn edit(cluster: &GarageCluster, arguments: &Arguments) -> Result<(Value, Garage
 }
 
 /// U9: the same command resumes an open rebuild and repeats the result of a complete one, so that a script can simply run it again.
-pub fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Intent, Failure> {
+pub(crate) fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Intent, Failure> {
     let cluster = &site.cluster;
     let (spec, target) = edit(cluster, arguments)?;
     let state = cluster.rebuild();
@@ -164,7 +164,7 @@ fn resumed_turn(site: &Site, token: &str) -> Result<Option<Also>, Failure> {
 }
 
 /// `--pause`.
-pub fn pause(site: &Site) -> Result<Plan, site_requests::Error> {
+pub(crate) fn pause(site: &Site) -> Result<Plan, site_requests::Error> {
     if site.cluster.rebuild_token().is_none() {
         return Err(site_requests::Error::nothing(format!("{} has no rebuild to pause", site.name())));
     }

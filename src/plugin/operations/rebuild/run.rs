@@ -26,7 +26,7 @@ use holdfast_terminal::code;
 const ATTEMPTS: u32 = 5;
 
 /// Runs the command.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let cluster = arguments.of.site(api).await?;
     if arguments.pause {
         return api.perform(&cluster, request::pause, false, Mode::of(arguments.dry_run, false)).await;

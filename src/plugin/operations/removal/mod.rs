@@ -19,7 +19,7 @@ use holdfast_terminal::code;
 /// The arguments of `remove`.
 #[derive(Debug, clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfMember,
     /// The member is dead and its disk is lost. Sets acknowledge-lost-source to the member's identity
@@ -38,7 +38,7 @@ pub struct Arguments {
     wait: WaitFlags,
 }
 
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let cluster = arguments.of.site(api).await?;
     let site = Box::pin(api.site(&cluster)).await?;
     let node = find(&site, arguments.of.member())?;
@@ -57,7 +57,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// `cancel` for a removal.
-pub async fn cancel(api: &Cluster, site: &Site, member: &str, dry_run: bool) -> Result<(), Failure> {
+pub(crate) async fn cancel(api: &Cluster, site: &Site, member: &str, dry_run: bool) -> Result<(), Failure> {
     let node = find(site, member)?;
     let plan = withdraw(site, node)?;
     api.patch_garage_node(&node.name_any(), &patch(node, &plan), dry_run).await?;
@@ -163,7 +163,7 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
 }
 
 /// The result of an earlier removal never answers the current request.
-pub fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     let reported = condition(cluster, ConditionType::MemberRemoved);
     let requests = removal::requests(cluster, site.members());

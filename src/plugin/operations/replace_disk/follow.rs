@@ -26,18 +26,18 @@ use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_reconciler::site_requests::notice::Reason as Notice;
 use holdfast_terminal::code;
 
-pub const POLL: Duration = Duration::from_secs(2);
+pub(crate) const POLL: Duration = Duration::from_secs(2);
 /// How long a problem must last before the command ends. Several that need attention also pass, such as a Garage that is slow to answer.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 const UNSEEN: &str =
     "the operator has not seen the request yet. If that lasts, check that it is as new as this plugin";
 
-pub fn now() -> Time {
+pub(crate) fn now() -> Time {
     Time::new(Timestamp::now())
 }
 
 /// Ends when the time is over.
-pub async fn expiry(limit: Option<Duration>) {
+pub(crate) async fn expiry(limit: Option<Duration>) {
     match limit {
         Some(limit) => sleep(limit).await,
         None => std::future::pending().await,
@@ -45,7 +45,7 @@ pub async fn expiry(limit: Option<Duration>) {
 }
 
 /// A Node and its state.
-pub async fn machine(api: &Cluster, name: Option<&str>) -> Result<(Option<Node>, Machine), Failure> {
+pub(crate) async fn machine(api: &Cluster, name: Option<&str>) -> Result<(Option<Node>, Machine), Failure> {
     let Some(name) = name else { return Ok((None, Machine::Unknown)) };
     let node = api.node(name).await?;
     let machine = Machine::of(node.as_ref());
@@ -53,7 +53,7 @@ pub async fn machine(api: &Cluster, name: Option<&str>) -> Result<(Option<Node>,
 }
 
 /// How one round ends.
-pub enum Flow {
+pub(crate) enum Flow {
     /// Something was changed, or is being waited for.
     Continue,
     /// The operator has not answered the request.
@@ -69,7 +69,7 @@ fn trouble(what: impl Into<String>) -> Flow {
 }
 
 /// One invocation that follows replacements.
-pub struct Follower<'a> {
+pub(crate) struct Follower<'a> {
     api: &'a Cluster,
     pub view: View,
     consent: Consent,
@@ -86,7 +86,7 @@ pub struct Follower<'a> {
 
 impl<'a> Follower<'a> {
     /// `site` is as it was when the command began.
-    pub fn new(
+    pub(crate) fn new(
         api: &'a Cluster,
         site: &Site,
         consent: Consent,
@@ -113,7 +113,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Returns the result once the command ends. A problem ends it when it has lasted.
-    pub async fn conclude(&mut self, round: Result<Flow, Failure>) -> Option<Result<String, Failure>> {
+    pub(crate) async fn conclude(&mut self, round: Result<Flow, Failure>) -> Option<Result<String, Failure>> {
         let failure = match round.unwrap_or_else(Flow::Trouble) {
             Flow::End(end) => return Some(end),
             Flow::Continue => {
@@ -135,7 +135,7 @@ impl<'a> Follower<'a> {
     }
 
     /// One round. `record` is the replacement as it is stored or, before the operator has begun it, as it was planned.
-    pub async fn attend(&mut self, site: &Site, record: Option<&Record>) -> Result<Flow, Failure> {
+    pub(crate) async fn attend(&mut self, site: &Site, record: Option<&Record>) -> Result<Flow, Failure> {
         let awaits_swap = record.is_some_and(|it| it.step == Step::NewDisks && it.awaits_swap());
         if let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) {
             return Ok(match stale.message.trim_end_matches('.') {
@@ -200,7 +200,7 @@ impl<'a> Follower<'a> {
         Flow::Continue
     }
 
-    pub async fn tell(&mut self, site: &Site, record: Option<&Record>, what: &str) -> Flow {
+    pub(crate) async fn tell(&mut self, site: &Site, record: Option<&Record>, what: &str) -> Flow {
         self.view.say(what);
         self.wait(site, record, "").await
     }
@@ -269,7 +269,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Copies the records of kept volumes to the volumes, where they outlive the GarageCluster.
-    pub async fn mark(&mut self, site: &Site) {
+    pub(crate) async fn mark(&mut self, site: &Site) {
         for (name, record) in kept::listed(site) {
             if !self.marked.insert(name.clone()) {
                 continue;

@@ -7,11 +7,11 @@ use crate::verdict::Verdict;
 
 /// The open replacement that a `wait` has seen last.
 #[derive(Debug, Default)]
-pub struct Followed(Option<Record>);
+pub(crate) struct Followed(Option<Record>);
 
 impl Followed {
     /// Replaces the verdict that nothing is requested with the outcome of that replacement.
-    pub fn outcome(&mut self, cluster: &GarageCluster, verdict: Verdict) -> Verdict {
+    pub(crate) fn outcome(&mut self, cluster: &GarageCluster, verdict: Verdict) -> Verdict {
         if let Some(open) = cluster.disk_replacement().filter(|it| !it.is_over(cluster)) {
             self.0 = Some(open);
         }

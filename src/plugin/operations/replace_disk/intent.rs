@@ -24,7 +24,7 @@ const DAY: i64 = 24 * 3600;
 
 /// What an invocation is about to do.
 #[derive(Debug)]
-pub struct Intent {
+pub(crate) struct Intent {
     /// The replacement, as it is stored or as the operator will plan it.
     pub record: Record,
     /// The annotations that change.
@@ -42,7 +42,7 @@ fn refuse<T>(what: String) -> Result<T, Failure> {
 }
 
 /// The record of a site.
-pub fn stored(site: &Site) -> Result<Option<Record>, Failure> {
+pub(crate) fn stored(site: &Site) -> Result<Option<Record>, Failure> {
     Record::of(&site.cluster).map_err(|why| Failure::with(code::ACT, why))
 }
 
@@ -74,7 +74,7 @@ fn with_flags(mut request: DiskRequest, arguments: &Arguments) -> DiskRequest {
 }
 
 /// The replacement that an invocation resumes; `None` if it begins a new one. `is_broken`: the member that it names has a fault.
-pub fn resumed(
+pub(crate) fn resumed(
     site: &Site,
     arguments: &Arguments,
     is_broken: bool,
@@ -138,14 +138,14 @@ fn requested(site: &Site, request: &DiskRequest) -> Result<Option<Also>, Failure
 }
 
 /// The change of the image. A new operation does not inherit the one that an earlier command was given.
-pub fn image(site: &Site, flag: Option<&String>, is_new: bool) -> Option<Also> {
+pub(crate) fn image(site: &Site, flag: Option<&String>, is_new: bool) -> Option<Also> {
     let is_left = is_new && writers::applied_by(&site.cluster, key::REPLACE_DISK_IMAGE).is_none();
     let differs = flag.map(String::as_str) != site.cluster.annotation(key::REPLACE_DISK_IMAGE);
     (differs && (flag.is_some() || is_left)).then(|| (key::REPLACE_DISK_IMAGE, flag.cloned()))
 }
 
 /// The record with which the operator continues a replacement that is paused.
-pub fn continued(record: &Record, request: &str) -> Record {
+pub(crate) fn continued(record: &Record, request: &str) -> Record {
     record.with(|it| {
         it.halted = None;
         it.request.get_or_insert_with(|| request.to_owned());
@@ -153,7 +153,12 @@ pub fn continued(record: &Record, request: &str) -> Record {
 }
 
 /// For a replacement that is stored. `token` is used if an earlier release began it.
-pub fn resume(site: &Site, stored: &Record, arguments: &Arguments, token: &str) -> Result<Intent, Failure> {
+pub(crate) fn resume(
+    site: &Site,
+    stored: &Record,
+    arguments: &Arguments,
+    token: &str,
+) -> Result<Intent, Failure> {
     let command = stored.command(&site.cluster);
     let intent = |record, changes, is_new, case| Intent { record, changes, is_new, is_begun: true, case };
     if stored.is_over(&site.cluster) {
@@ -203,7 +208,7 @@ pub fn resume(site: &Site, stored: &Record, arguments: &Arguments, token: &str) 
 }
 
 /// The request for a new replacement: the one that waits for this member, or else one with this token.
-pub fn request_of(
+pub(crate) fn request_of(
     site: &Site,
     member: &MemberName,
     arguments: &Arguments,
@@ -226,7 +231,7 @@ pub fn request_of(
 }
 
 /// For a replacement that has not begun. `machine` is the state of its member's Node.
-pub fn begin(
+pub(crate) fn begin(
     site: &Site,
     request: &DiskRequest,
     machine: Machine,
@@ -258,7 +263,7 @@ pub fn begin(
 }
 
 /// For `--cancel`.
-pub fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failure> {
+pub(crate) fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failure> {
     let cluster = &site.cluster;
     let manager = writers::applied_by(cluster, key::REPLACE_DISK_REQUEST);
     let open = stored(site)?.filter(|record| !record.is_over(cluster));
@@ -303,7 +308,7 @@ pub fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failure> {
 }
 
 /// The write of these changes, as admission would accept it; `None` without any.
-pub fn write(site: &Site, changes: &[Also]) -> Result<Option<Plan>, Failure> {
+pub(crate) fn write(site: &Site, changes: &[Also]) -> Result<Option<Plan>, Failure> {
     let Some(((key, value), rest)) = changes.split_first() else { return Ok(None) };
     let change = Change::one(key, value.clone()).and(rest.iter().cloned());
     Ok(Some(request::plan(site, change, String::new(), String::new())?))

@@ -3,10 +3,10 @@
 //! [`intent`] works out the request; it is pure. [`run`] shows the plan and asks, and [`follow`] watches. The plan and its checks are
 //! the operator's own, from `holdfast_reconciler::operations::replace_disk`.
 
-pub mod estimate;
+pub(crate) mod estimate;
 mod follow;
-pub mod followed;
-pub mod intent;
+pub(crate) mod followed;
+pub(crate) mod intent;
 mod question;
 mod run;
 #[cfg(test)]
@@ -23,9 +23,9 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-pub use self::follow::{Flow, Follower, expiry, now};
-pub use self::question::Input;
-pub use self::run::run;
+pub(crate) use self::follow::{Flow, Follower, expiry, now};
+pub(crate) use self::question::Input;
+pub(crate) use self::run::run;
 use crate::cli::Operator;
 use crate::cluster::Site;
 use crate::operands::OfMember;
@@ -34,7 +34,7 @@ use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
 /// The command line.
 #[derive(Debug, Default, clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     of: OfMember,
     /// Which disks: all, metadata, data, or data-K for one of several data paths [default: all]
@@ -91,7 +91,7 @@ pub struct Arguments {
 
 impl Arguments {
     /// Those of `replace-disk CLUSTER MEMBER --cancel`.
-    pub fn of_cancellation(cluster: String, member: String, yes: bool, dry_run: bool) -> Self {
+    pub(crate) fn of_cancellation(cluster: String, member: String, yes: bool, dry_run: bool) -> Self {
         Self { of: OfMember::new(cluster, member), cancel: true, yes, dry_run, ..Self::default() }
     }
 }
@@ -99,7 +99,7 @@ impl Arguments {
 /// A replacement that is not finished, as `status` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct InProgress {
+pub(crate) struct InProgress {
     /// Its member.
     pub member: String,
     /// Its current step.
@@ -113,7 +113,7 @@ pub struct InProgress {
 }
 
 /// The replacement in progress on a site, or why its record cannot be read.
-pub fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>, String> {
+pub(crate) fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>, String> {
     let record = Record::of(cluster)?;
     Ok(record.filter(|record| !record.is_over(cluster)).map(|record| InProgress {
         member: record.member.to_string(),
@@ -125,7 +125,7 @@ pub fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>, String
 }
 
 /// `wait --for replace-disk`. The result of an earlier request does not answer a new one.
-pub fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     let reported = condition(cluster, ConditionType::DiskReplaced);
     let has = |reason: Reason| reported.filter(|it| it.reason == reason.as_str());

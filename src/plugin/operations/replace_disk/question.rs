@@ -7,7 +7,7 @@ use holdfast_reconciler::operations::replace_disk::next::Consent;
 use tokio::sync::oneshot;
 
 /// Whether a question has been confirmed to this process.
-pub const fn given(consent: &mut Consent, question: Question) -> &mut bool {
+pub(crate) const fn given(consent: &mut Consent, question: Question) -> &mut bool {
     match question {
         Question::NodeIsOff => &mut consent.node_is_off,
         Question::Swapped => &mut consent.swapped,
@@ -21,38 +21,38 @@ fn word(question: Question) -> &'static str {
 }
 
 /// The question for a terminal.
-pub fn prompt(question: Question) -> String {
+pub(crate) fn prompt(question: Question) -> String {
     format!("{}, type {:?}: ", question.stake(), word(question))
 }
 
 /// How to confirm it without a terminal.
-pub fn by_flag(question: Question) -> String {
+pub(crate) fn by_flag(question: Question) -> String {
     format!("{}, run the command again with {}.", question.stake(), question.flag())
 }
 
-pub fn is_confirmed_by(question: Question, line: &str) -> bool {
+pub(crate) fn is_confirmed_by(question: Question, line: &str) -> bool {
     line.trim().trim_matches('"').eq_ignore_ascii_case(word(question))
 }
 
 /// Reads lines from a terminal without blocking, because the site is watched while a question is open.
-pub struct Input {
+pub(crate) struct Input {
     is_open: bool,
     /// A read cannot be cancelled, so the next question takes it over.
     pending: Option<oneshot::Receiver<Option<String>>>,
 }
 
 impl Input {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { is_open: std::io::stdin().is_terminal(), pending: None }
     }
 
     /// Whether a question can be answered.
-    pub const fn is_open(&self) -> bool {
+    pub(crate) const fn is_open(&self) -> bool {
         self.is_open
     }
 
     /// The next line; `None` at the end of the input.
-    pub async fn line(&mut self) -> Option<String> {
+    pub(crate) async fn line(&mut self) -> Option<String> {
         let pending = self.pending.get_or_insert_with(|| {
             let (sender, receiver) = oneshot::channel();
             std::thread::spawn(move || {

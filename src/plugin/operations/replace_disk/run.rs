@@ -30,7 +30,7 @@ use holdfast_terminal::style::span;
 const ATTEMPTS: u32 = 5;
 
 /// Runs the command.
-pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let (cluster, checker) =
         (arguments.of.site(api).await?, Checker::new(api, arguments.operator.lease.clone()));
     let token = format!("kubectl-{}", jiff::Timestamp::now().as_millisecond());

@@ -9,7 +9,7 @@ use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::spec::SiteRole;
 use holdfast_reconciler::operations::replace_disk::backend::disk::aside;
 use holdfast_reconciler::operations::replace_disk::case::Fault;
-pub use holdfast_reconciler::operations::replace_disk::text::position;
+pub(crate) use holdfast_reconciler::operations::replace_disk::text::position;
 use holdfast_reconciler::operations::replace_disk::text::{subject, title};
 
 use super::estimate;
@@ -19,7 +19,7 @@ use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_terminal::style::{Style, span};
 
 /// The case, in a sentence or two.
-pub fn case(record: &Record, fault: Option<Fault>) -> String {
+pub(crate) fn case(record: &Record, fault: Option<Fault>) -> String {
     let (member, node) = (&record.member, record.node.as_ref().map_or("", |node| node.as_str()));
     match fault {
         _ if record.first == Step::Replace => {
@@ -51,7 +51,7 @@ pub fn case(record: &Record, fault: Option<Fault>) -> String {
 }
 
 /// The plan that is shown before the question. `old` are the disks that are replaced.
-pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time) -> String {
+pub(crate) fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time) -> String {
     let node = record.node.as_ref().map(|node| format!(" (Node {node})")).unwrap_or_default();
     let mut text = format!("{}: replace {}{node}\n{case}\n\n", site.name(), subject(record));
     for (index, step) in record.steps().into_iter().enumerate() {
@@ -77,7 +77,7 @@ pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time)
 }
 
 /// W9: when the other copies were last read, while the old disks still work.
-pub fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> String {
+pub(crate) fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> String {
     if record.successor.is_some() {
         let text = "Before the member is stopped, each remaining member reads every block with a scrub. The estimate does not include that.\n";
         return if is_requested { text.to_owned() } else { String::new() };
@@ -96,7 +96,7 @@ pub fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> S
 }
 
 /// The steps as a list, for a terminal.
-pub fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
+pub(crate) fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
     let mut text = style.heading(&format!("{}: replacing {}", site.name(), subject(record))) + "\n";
     for step in record.steps() {
         let title = title(record, step);
@@ -114,7 +114,7 @@ pub fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
 }
 
 /// The result, with what may be deleted. `machine` is the Node that had the old disks.
-pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
+pub(crate) fn result(site: &Site, record: &Record, machine: Machine) -> String {
     let is_proven = kept::valid_proof(site).is_some();
     let mut text = format!("{}: replaced {}", site.name(), subject(record));
     text +=
@@ -183,7 +183,7 @@ fn how_to_untaint(record: &Record, machine: Machine) -> String {
 }
 
 /// The result of a cancellation.
-pub fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
+pub(crate) fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
     let volumes = match &record.successor {
         Some(successor) => format!(" {}", kept_claims(site, &successor.to_string())),
         None if record.swap().is_tied_to_node() => String::new(),

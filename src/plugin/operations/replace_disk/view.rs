@@ -55,7 +55,7 @@ impl Reminders {
 }
 
 #[derive(Default)]
-pub struct View {
+pub(crate) struct View {
     screen: Screen,
     refill: Refill,
     /// For the step that was last observed.
@@ -70,7 +70,7 @@ pub struct View {
 
 impl View {
     /// Takes the record as it was read. A log gets a line for each step, also for one that began and ended between two reads.
-    pub fn observe(&mut self, site: &Site, record: &Record, now: Time) {
+    pub(crate) fn observe(&mut self, site: &Site, record: &Record, now: Time) {
         let last = self.reminders.as_ref().map(|it| it.step);
         if last != Some(record.step) {
             self.reminders = Some(Reminders::new(record.step, now));
@@ -101,7 +101,7 @@ impl View {
     }
 
     /// Shows what is being waited for.
-    pub fn progress(&mut self, site: &Site, record: &Record, now: Time, message: &str) {
+    pub(crate) fn progress(&mut self, site: &Site, record: &Record, now: Time, message: &str) {
         self.end_prompt();
         if !message.is_empty() {
             self.said.clear();
@@ -128,7 +128,7 @@ impl View {
     }
 
     /// Prints a message in full, unless it was the last one.
-    pub fn say(&mut self, message: &str) {
+    pub(crate) fn say(&mut self, message: &str) {
         self.unlogged = None;
         if self.said != message {
             self.end_prompt();
@@ -138,7 +138,7 @@ impl View {
     }
 
     /// Prints a question, unless it is open.
-    pub fn prompt(&mut self, why: &str, prompt: &str) {
+    pub(crate) fn prompt(&mut self, why: &str, prompt: &str) {
         self.say(why);
         if !self.is_prompting {
             self.screen.clear();
@@ -148,7 +148,7 @@ impl View {
     }
 
     /// The user has ended the line.
-    pub const fn answered(&mut self) {
+    pub(crate) const fn answered(&mut self) {
         self.is_prompting = false;
     }
 
@@ -159,13 +159,13 @@ impl View {
     }
 
     /// Removes the view, before anything else is printed.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.end_prompt();
         self.screen.clear();
     }
 
     /// What the members fetched while this process ran.
-    pub fn repaired(&self) -> String {
+    pub(crate) fn repaired(&self) -> String {
         self.refill.repaired().unwrap_or_default()
     }
 }

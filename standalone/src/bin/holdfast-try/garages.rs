@@ -13,18 +13,18 @@ use holdfast_reconciler::garage::{Client, Deadlines, Http, Secret};
 use holdfast_reconciler::observe::{Role, StagedChange};
 
 /// The admin token of all nodes.
-pub const TOKEN: &str = "token-of-three-garages";
+pub(crate) const TOKEN: &str = "token-of-three-garages";
 /// Garage's `rpc_timeout` here, in seconds: a missing block shows after two of them.
-pub const RPC_TIMEOUT: u64 = 7;
+pub(crate) const RPC_TIMEOUT: u64 = 7;
 /// The time limit of a start, on a loaded machine.
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Why there are none.
-pub type Error = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why the nodes could not be run.
 #[derive(Debug)]
-pub struct Garage {
+pub(crate) struct Garage {
     /// Its identity.
     pub id: NodeId,
     /// Its Admin API.
@@ -38,7 +38,7 @@ pub struct Garage {
 
 /// The disks that a node loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Disks {
+pub(crate) enum Disks {
     /// It keeps its identity.
     Data,
     /// It gets a new identity.
@@ -47,7 +47,7 @@ pub enum Disks {
 
 /// A cluster that is stopped on drop.
 #[derive(Debug)]
-pub struct Garages {
+pub(crate) struct Garages {
     /// Its nodes.
     pub nodes: Vec<Garage>,
     binary: PathBuf,
@@ -56,12 +56,12 @@ pub struct Garages {
 
 impl Garages {
     /// Starts so many nodes of a binary below a folder, and gives them a layout.
-    pub async fn start(binary: &Path, folder: &Path, count: usize) -> Result<Self, Error> {
+    pub(crate) async fn start(binary: &Path, folder: &Path, count: usize) -> Result<Self, Error> {
         Self::start_with(binary, folder, count, RPC_TIMEOUT).await
     }
 
     /// The same with another `rpc_timeout`, in seconds.
-    pub async fn start_with(
+    pub(crate) async fn start_with(
         binary: &Path,
         folder: &Path,
         count: usize,
@@ -94,18 +94,18 @@ impl Garages {
     }
 
     /// A client of one node.
-    pub fn client(&self, n: usize) -> Client {
+    pub(crate) fn client(&self, n: usize) -> Client {
         Client::new(&self.http, self.nodes[n].admin, Secret::new(TOKEN))
     }
 
     /// The Admin APIs, as `--nodes` takes them.
-    pub fn addresses(&self) -> String {
+    pub(crate) fn addresses(&self) -> String {
         let all: Vec<String> = self.nodes.iter().map(|node| node.admin.to_string()).collect();
         all.join(",")
     }
 
     /// Starts a node's process.
-    pub fn spawn(&mut self, n: usize) -> io::Result<()> {
+    pub(crate) fn spawn(&mut self, n: usize) -> io::Result<()> {
         let node = &mut self.nodes[n];
         let log = File::options().create(true).append(true).open(node.folder.join("garage.log"))?;
         // It must not outlive whoever started it, however that ends.
@@ -125,7 +125,7 @@ impl Garages {
     }
 
     /// Starts a node and reads its identity.
-    pub async fn begin(&mut self, n: usize) -> Result<(), Error> {
+    pub(crate) async fn begin(&mut self, n: usize) -> Result<(), Error> {
         self.spawn(n)?;
         let client = self.client(n);
         let begun = Instant::now();
@@ -145,7 +145,7 @@ impl Garages {
     }
 
     /// Connects all nodes to each other.
-    pub async fn connect(&self) -> Result<(), Error> {
+    pub(crate) async fn connect(&self) -> Result<(), Error> {
         let all: Vec<(NodeId, SocketAddr)> = self.nodes.iter().map(|node| (node.id, node.rpc)).collect();
         for n in 0..self.nodes.len() {
             if self.nodes[n].process.is_some() {
@@ -156,7 +156,7 @@ impl Garages {
     }
 
     /// Waits until each node reports a healthy cluster.
-    pub async fn wait_healthy(&self) -> Result<(), Error> {
+    pub(crate) async fn wait_healthy(&self) -> Result<(), Error> {
         let begun = Instant::now();
         for n in 0..self.nodes.len() {
             loop {
@@ -181,12 +181,12 @@ impl Garages {
 
 impl Garage {
     /// The process ID, while it runs.
-    pub fn pid(&self) -> Option<u32> {
+    pub(crate) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
 
     /// Ends the process as a power cut would.
-    pub fn kill(&mut self) -> io::Result<()> {
+    pub(crate) fn kill(&mut self) -> io::Result<()> {
         if let Some(mut process) = self.process.take() {
             process.kill()?;
             process.wait()?;
@@ -195,7 +195,7 @@ impl Garage {
     }
 
     /// Gives a stopped node empty disks, as the manual says.
-    pub fn wipe(&self, disks: Disks) -> io::Result<()> {
+    pub(crate) fn wipe(&self, disks: Disks) -> io::Result<()> {
         let empty = |name| {
             fs::remove_dir_all(self.folder.join(name)).and_then(|()| fs::create_dir(self.folder.join(name)))
         };
@@ -208,7 +208,7 @@ impl Garage {
     }
 
     /// The files of its blocks.
-    pub fn blocks(&self) -> io::Result<Vec<PathBuf>> {
+    pub(crate) fn blocks(&self) -> io::Result<Vec<PathBuf>> {
         let mut found = Vec::new();
         let mut folders = vec![self.folder.join("data")];
         while let Some(folder) = folders.pop() {

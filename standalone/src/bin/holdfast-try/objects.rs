@@ -13,7 +13,7 @@ const SIZE: usize = 40_000;
 const VALID: Duration = Duration::from_secs(300);
 
 /// A bucket with a key of its own.
-pub struct Objects {
+pub(crate) struct Objects {
     http: reqwest::Client,
     credentials: Credentials,
     endpoints: Vec<SocketAddr>,
@@ -21,7 +21,7 @@ pub struct Objects {
 
 impl Objects {
     /// Makes the bucket.
-    pub async fn create(garages: &Garages) -> Result<Self, Error> {
+    pub(crate) async fn create(garages: &Garages) -> Result<Self, Error> {
         // reqwest needs a TLS provider even for plain HTTP. This fails only if one is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let http = reqwest::Client::builder()
@@ -49,7 +49,7 @@ impl Objects {
     }
 
     /// Writes so many, through one node after the other.
-    pub async fn write(&self, count: usize) -> Result<(), Error> {
+    pub(crate) async fn write(&self, count: usize) -> Result<(), Error> {
         for n in 0..count {
             let url = self.bucket(n)?.put_object(Some(&self.credentials), &name(n)).sign(VALID);
             self.http.put(url.as_str()).body(content(n)).send().await?.error_for_status()?;
@@ -58,7 +58,7 @@ impl Objects {
     }
 
     /// Reads them all back through another node each, and counts those that are as written.
-    pub async fn read(&self, count: usize) -> Result<usize, Error> {
+    pub(crate) async fn read(&self, count: usize) -> Result<usize, Error> {
         let mut whole = 0;
         for n in 0..count {
             let url = self.bucket(n + 1)?.get_object(Some(&self.credentials), &name(n)).sign(VALID);

@@ -21,7 +21,7 @@ use crate::testing::sim::reconcile::Scene;
 use crate::{backend, site};
 
 #[derive(Clone)]
-pub struct Site {
+pub(crate) struct Site {
     pub world: World,
     /// The identity on the disk of each gateway, by ordinal.
     pub disks: [NodeId; 3],
@@ -45,11 +45,11 @@ pub struct Site {
 }
 
 impl Site {
-    pub fn new(replicas: usize) -> Self {
+    pub(crate) fn new(replicas: usize) -> Self {
         Self::beside(World::settled(false), replicas)
     }
 
-    pub fn beside(world: World, replicas: usize) -> Self {
+    pub(crate) fn beside(world: World, replicas: usize) -> Self {
         let mut site = Self {
             world,
             disks: [0xa0, 0xa1, 0xa2].map(id),
@@ -69,44 +69,44 @@ impl Site {
         site
     }
 
-    pub fn serving(replicas: usize) -> Self {
+    pub(crate) fn serving(replicas: usize) -> Self {
         let mut site = Self::new(replicas);
         assert_eq!(site.run(90), GatewayReason::Serving, "{:?}", site.last);
         assert_eq!(site.endpoints(), replicas);
         site
     }
 
-    pub fn edit(&mut self, spec: &Value) {
+    pub(crate) fn edit(&mut self, spec: &Value) {
         self.world.edit(Kind::GarageCluster, NAME, |it| {
             json_patch::merge(&mut it["spec"], spec);
             it["metadata"]["generation"] = json!(it["metadata"]["generation"].as_i64().unwrap() + 1);
         });
     }
 
-    pub fn pod(&self, ordinal: usize) -> Option<&Value> {
+    pub(crate) fn pod(&self, ordinal: usize) -> Option<&Value> {
         self.world.get(Kind::Pod, &format!("{NAME}-gateway-{ordinal}-0"))
     }
 
-    pub fn uids(&self) -> Vec<Value> {
+    pub(crate) fn uids(&self) -> Vec<Value> {
         (0..3).filter_map(|it| Some(self.pod(it)?["metadata"]["uid"].clone())).collect()
     }
 
-    pub fn endpoints(&self) -> usize {
+    pub(crate) fn endpoints(&self) -> usize {
         (0..3)
             .filter_map(|it| self.pod(it))
             .filter(|it| !it["metadata"]["labels"][label::API_SERVING].is_null())
             .count()
     }
 
-    pub fn states(&self) -> Vec<State> {
+    pub(crate) fn states(&self) -> Vec<State> {
         self.last.record.iter().flat_map(|it| &it.nodes).map(|it| it.state).collect()
     }
 
-    pub fn roles(&self) -> Vec<NodeId> {
+    pub(crate) fn roles(&self) -> Vec<NodeId> {
         self.world.layout.roles.iter().filter(|(_, it)| !it.is_storage()).map(|(id, _)| *id).collect()
     }
 
-    pub fn observe(&self) -> Observation {
+    pub(crate) fn observe(&self) -> Observation {
         let mut observation = self.world.observe();
         let core = observation.garage.core.as_mut().unwrap();
         let up = NodeState { metadata_partition: None, ..core.nodes[&id(0x11)].clone() };
@@ -124,14 +124,14 @@ impl Site {
         observation
     }
 
-    pub fn storage(&self) -> Storage {
+    pub(crate) fn storage(&self) -> Storage {
         let core = self.observe().garage.core.unwrap();
         let views = BTreeMap::from([(id(0x11), PeerView::of(core.health.clone(), &core.nodes))]);
         Storage { core, views, endpoints: Vec::new(), factor: self.factor, host: None }
     }
 
     /// The next reconcile, five seconds after the last.
-    pub fn scene(&mut self) -> Scene {
+    pub(crate) fn scene(&mut self) -> Scene {
         self.seconds += 5;
         let now = pools::now() + jiff::SignedDuration::from_secs(self.seconds);
         let (mut scene, storage) = (self.world.scene(self.observe(), now), self.storage());
@@ -180,7 +180,7 @@ impl Site {
         scene
     }
 
-    pub fn reconcile(&mut self, scene: &Scene) -> decision::Decision {
+    pub(crate) fn reconcile(&mut self, scene: &Scene) -> decision::Decision {
         let mut decision = self.world.reconcile(scene);
         self.last = decision.plans.gateways.take().unwrap().step;
         self.runs = self.last.runs.clone();
@@ -189,7 +189,7 @@ impl Site {
     }
 
     /// Reconciles every five seconds, and returns the last reason of `GatewaysReady`.
-    pub fn run(&mut self, seconds: i64) -> GatewayReason {
+    pub(crate) fn run(&mut self, seconds: i64) -> GatewayReason {
         for _ in 0..seconds / 5 {
             let scene = self.scene().catching_up_at_once();
             self.reconcile(&scene);

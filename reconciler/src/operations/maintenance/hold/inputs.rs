@@ -108,7 +108,7 @@ pub(crate) enum Annotation {
 
 /// A Pod of the member that has not completed. It may be terminating.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct MemberPod {
+pub(crate) struct MemberPod {
     /// Its name.
     pub name: String,
     /// Its UID.

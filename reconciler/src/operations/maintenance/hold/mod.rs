@@ -25,12 +25,12 @@ mod restore;
 mod tests;
 mod unverified;
 
-pub use inputs::MemberPod;
+pub(crate) use inputs::MemberPod;
 pub(crate) use inputs::{Annotation, HoldFacts};
 pub(crate) use off::HOW_TO_RELEASE;
 use off::{confirm_end, holding};
-pub use others::Others;
-pub use restore::in_service;
+pub(crate) use others::Others;
+pub(crate) use restore::in_service;
 use restore::{release, restore, restoring};
 
 /// After another client has started the member this many times, the reason is `ActivationContested`. Twice is no accident.
@@ -40,11 +40,11 @@ const CONTESTED: i32 = 2;
 const CLIENTS_LEAVE: i64 = 30;
 
 /// `NodeLocalOutOfService`.
-pub type Condition = conditions::Condition<Reason>;
+pub(crate) type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HoldStep {
+pub(crate) struct HoldStep {
     /// The next `status.nodeLocalService`; `None` removes it.
     pub service: Option<NodeLocalService>,
     /// `NodeLocalOutOfService`; `None` removes it.
@@ -56,7 +56,7 @@ pub struct HoldStep {
 }
 
 /// A new hold, before anything was done.
-pub fn begin(member: &MemberName, now: Time) -> NodeLocalService {
+pub(crate) fn begin(member: &MemberName, now: Time) -> NodeLocalService {
     let (garage_node, pool, kubernetes_node) = member.to_record();
     NodeLocalService {
         pool,

@@ -10,7 +10,7 @@ const STEP: i64 = 60;
 
 /// What the other members report about writes that did not reach one of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Others {
+pub(crate) struct Others {
     /// The sum of their counters since each started. `Err` names a node that does not report it.
     pub missed: Result<i64, String>,
     /// One that lists blocks which it lacks.

@@ -128,7 +128,7 @@ fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<
 }
 
 /// The condition of a finished hold.
-pub fn in_service(member: &MemberName) -> Condition {
+pub(crate) fn in_service(member: &MemberName) -> Condition {
     Condition::no(
         Reason::InService,
         format!("{member} is back in service with the same identity; request a proof before the next hold"),

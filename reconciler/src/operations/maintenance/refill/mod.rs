@@ -23,7 +23,8 @@ use holdfast_crds::reports::status::{
 };
 
 use crate::act::{Action, Peer};
-pub use crate::backend::{Pins, Write};
+pub(crate) use crate::backend::Pins;
+pub use crate::backend::Write;
 use crate::controller_runtime::requeue::{ACTIVE, AT_ONCE};
 use crate::observe::{GarageView, Role};
 use crate::operations::maintenance::Check;
@@ -95,11 +96,11 @@ pub struct Facts<'a> {
 }
 
 /// `NodeLocalIdentityReplaced`.
-pub type Condition = conditions::Condition<Reason>;
+pub(crate) type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct RefillStep {
+pub(crate) struct RefillStep {
     /// The next `status.nodeLocalService`; `None` removes it.
     pub service: Option<NodeLocalService>,
     /// `NodeLocalIdentityReplaced`; `None` removes it.
@@ -123,7 +124,7 @@ impl Facts<'_> {
 }
 
 /// Plans one reconcile of a replacement.
-pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
+pub(crate) fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
     let ours = previous.filter(|maintenance| !maintenance.is_hold());
     let under_way = ours.and_then(|maintenance| Some((maintenance, maintenance.replacement.as_ref()?)));
     match under_way {
@@ -143,7 +144,7 @@ pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillSte
 }
 
 /// R5: whether the recorded replacement is complete, and no other one is requested.
-pub fn is_answered(request: Option<&ReplaceRequest>, maintenance: &NodeLocalService) -> bool {
+pub(crate) fn is_answered(request: Option<&ReplaceRequest>, maintenance: &NodeLocalService) -> bool {
     let old = maintenance.replacement.as_ref().map(|replacement| replacement.old_node_id);
     maintenance.phase == Phase::Completed
         && request
@@ -151,7 +152,7 @@ pub fn is_answered(request: Option<&ReplaceRequest>, maintenance: &NodeLocalServ
 }
 
 /// The condition of a completed replacement (R6), which also reports if another client has undone it.
-pub fn completed(member: &MemberName, replacement: &Replacement, garage: &GarageView) -> Condition {
+pub(crate) fn completed(member: &MemberName, replacement: &Replacement, garage: &GarageView) -> Condition {
     let old = replacement.old_node_id;
     let core = garage.core.as_ref().ok();
     if core.is_some_and(|core| core.layout.roles.contains_key(&old)) {

@@ -14,11 +14,11 @@ use crate::act::Kind;
 use crate::testing::fixtures::faults::{Fault, sampled};
 
 /// The state after each reconcile of a scenario without faults.
-pub fn states() -> &'static [World] {
+pub(crate) fn states() -> &'static [World] {
     states_on(Backend::Pool)
 }
 
-pub fn states_on(backend: Backend) -> &'static [World] {
+pub(crate) fn states_on(backend: Backend) -> &'static [World] {
     static STATES: [OnceLock<Vec<World>>; 2] = [OnceLock::new(), OnceLock::new()];
     STATES[backend as usize].get_or_init(|| {
         let mut world = World::on(backend);

@@ -22,29 +22,29 @@ use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 
 /// The machine that is serviced, and the two that stay.
-pub const SERVICED: &str = "kn-3";
-pub const MEMBER: &str = "fast/kn-3";
-pub const STAYS: [&str; 2] = ["kn-1", "kn-2"];
+pub(crate) const SERVICED: &str = "kn-3";
+pub(crate) const MEMBER: &str = "fast/kn-3";
+pub(crate) const STAYS: [&str; 2] = ["kn-1", "kn-2"];
 /// The identity that a new disk gets.
-pub const NEW: u8 = 0xc3;
+pub(crate) const NEW: u8 = 0xc3;
 
 /// The member on that machine, on a site with a default group.
 const ON_CLAIMS: &str = "site-a-storage-2";
 
 /// What runs the members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Backend {
+pub(crate) enum Backend {
     Pool,
     Claims,
 }
 
-pub fn old() -> NodeId {
+pub(crate) fn old() -> NodeId {
     id(0x33)
 }
 
 /// What an administrator waits for next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wish {
+pub(crate) enum Wish {
     /// To be told that the disk may be touched.
     Safe,
     /// To be told which identity came back.
@@ -56,7 +56,7 @@ pub enum Wish {
 }
 
 #[derive(Clone)]
-pub struct World {
+pub(crate) struct World {
     pub backend: Backend,
     pub kube: Kube,
     pub garage: Garage,
@@ -84,11 +84,11 @@ fn time(now: i64) -> jiff::Timestamp {
 
 impl World {
     /// A settled, proven site on which nothing is asked for.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::on(Backend::Pool)
     }
 
-    pub fn on(backend: Backend) -> Self {
+    pub(crate) fn on(backend: Backend) -> Self {
         let kube = Kube::settled(backend == Backend::Claims);
         let ids: Vec<NodeId> = kube.running().into_iter().map(|(_, id)| id).collect();
         let garage = Garage::settled(kube.layout.version.0, &kube.layout.roles, &ids);
@@ -134,7 +134,7 @@ impl World {
     }
 
     /// Time goes on: kubelets and controllers, processes, gossip.
-    pub fn advance(&mut self, seconds: i64) {
+    pub(crate) fn advance(&mut self, seconds: i64) {
         self.now += seconds;
         self.heartbeats(self.now);
         // A Pod of a machine that is off stays as it is: nobody there confirms its end.
@@ -161,7 +161,7 @@ impl World {
     }
 
     /// The name of the member on a machine.
-    pub fn member(&self, node: &str) -> String {
+    pub(crate) fn member(&self, node: &str) -> String {
         match self.backend {
             Backend::Pool => format!("fast/{node}"),
             Backend::Claims => {
@@ -171,7 +171,7 @@ impl World {
     }
 
     /// The state of the switch of the member on a machine; `None` while it is stopped.
-    pub fn label(&self, node: &str) -> Option<String> {
+    pub(crate) fn label(&self, node: &str) -> Option<String> {
         if self.backend == Backend::Claims {
             let replicas = &self.kube.get(Kind::StatefulSet, &self.member(node))?["spec"]["replicas"];
             return (*replicas != 0).then(|| replicas.to_string());
@@ -192,16 +192,16 @@ impl World {
         self.kube.get(Kind::GarageCluster, NAME).unwrap()
     }
 
-    pub fn service(&self) -> Option<NodeLocalService> {
+    pub(crate) fn service(&self) -> Option<NodeLocalService> {
         serde_json::from_value(self.cluster()["status"]["nodeLocalService"].clone()).unwrap()
     }
 
-    pub fn phase(&self) -> Option<Phase> {
+    pub(crate) fn phase(&self) -> Option<Phase> {
         self.service().map(|maintenance| maintenance.phase)
     }
 
     /// Reason and message of a condition.
-    pub fn reported(&self, kind: ConditionType) -> (String, String) {
+    pub(crate) fn reported(&self, kind: ConditionType) -> (String, String) {
         let cluster = self.cluster();
         let conditions = cluster["status"]["conditions"].as_array().cloned().unwrap_or_default();
         let found = conditions.iter().find(|condition| condition["type"] == kind.as_str());
@@ -211,7 +211,7 @@ impl World {
 
     // ---- the administrator's actions
 
-    pub fn annotate(&mut self, key: &str, value: Option<&str>) {
+    pub(crate) fn annotate(&mut self, key: &str, value: Option<&str>) {
         self.kube.edit(Kind::GarageCluster, NAME, |cluster| {
             if cluster["metadata"]["annotations"].is_null() {
                 cluster["metadata"]["annotations"] = json!({});
@@ -225,7 +225,7 @@ impl World {
     }
 
     /// Puts what the script wants into the two annotations.
-    pub fn annotations_of_the_wish(&mut self) {
+    pub(crate) fn annotations_of_the_wish(&mut self) {
         let member = self.member(SERVICED);
         let replace = format!("{member}/{}", old());
         let wanted = match self.wish {
@@ -329,7 +329,7 @@ impl World {
     }
 
     /// One whole reconcile, as the controller runs it.
-    pub fn reconcile(&mut self) -> ServiceStep {
+    pub(crate) fn reconcile(&mut self) -> ServiceStep {
         self.garage.crashed = false;
         let raw = self.cluster().clone();
         let mut kubernetes = self.kube.kubernetes();
@@ -414,7 +414,7 @@ impl World {
         assert!(again || acknowledged || self.proven.is_some(), "the label goes without a proof");
     }
 
-    pub fn check(&self) {
+    pub(crate) fn check(&self) {
         for (node, known) in self.garage.nodes.iter().filter(|(_, known)| known.version > 0) {
             let (was, is) = (known.roles.contains_key(&old()), known.roles.contains_key(&id(NEW)));
             assert!(was != is, "never both, never neither: {}", node.short());
@@ -428,7 +428,7 @@ impl World {
     }
 
     /// Turns until a phase is reached.
-    pub fn turn_to(&mut self, phase: Phase) {
+    pub(crate) fn turn_to(&mut self, phase: Phase) {
         for _ in 0..60 {
             if self.phase() == Some(phase) {
                 return;
@@ -439,7 +439,7 @@ impl World {
     }
 
     /// The administrator reacts, time advances, and one reconcile runs.
-    pub fn turn(&mut self) -> ServiceStep {
+    pub(crate) fn turn(&mut self) -> ServiceStep {
         self.administrate();
         self.advance(10);
         let decided = self.reconcile();
@@ -448,12 +448,12 @@ impl World {
     }
 
     /// Whether the administrator has all that was wished for and the service is over.
-    pub fn is_at_its_end(&self) -> bool {
+    pub(crate) fn is_at_its_end(&self) -> bool {
         self.wish == Wish::Done && self.phase() == Some(Phase::Completed)
     }
 
     /// Runs the scenario until nothing is left to do.
-    pub fn finish(&mut self, about: &dyn std::fmt::Debug) {
+    pub(crate) fn finish(&mut self, about: &dyn std::fmt::Debug) {
         let mut quiet = 0;
         for _ in 0..150 {
             let before = self.garage.faults.made();

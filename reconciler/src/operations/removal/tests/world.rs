@@ -9,21 +9,21 @@ use crate::operations::proof::REPAIRED_TABLES;
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 
-pub fn id(byte: u8) -> NodeId {
+pub(crate) fn id(byte: u8) -> NodeId {
     NodeId::from_bytes([byte; 32])
 }
 
-pub const REST: [u8; 3] = [0x11, 0x22, 0x33];
-pub const LEAVING: u8 = 0x0f;
-pub const HEIR: u8 = 0x44;
+pub(crate) const REST: [u8; 3] = [0x11, 0x22, 0x33];
+pub(crate) const LEAVING: u8 = 0x0f;
+pub(crate) const HEIR: u8 = 0x44;
 /// Seconds that a proof takes.
 const PROOF: i64 = 800;
 
-pub fn at(second: i64) -> Time {
+pub(crate) fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-pub fn waiting(node_id: NodeId, since: Time) -> Removal {
+pub(crate) fn waiting(node_id: NodeId, since: Time) -> Removal {
     Removal {
         member: "fast/kn-4".to_owned(),
         garage_node: "kn-4".to_owned(),
@@ -43,12 +43,12 @@ pub fn waiting(node_id: NodeId, since: Time) -> Removal {
     }
 }
 
-pub fn write(name: &str) -> Action {
+pub(crate) fn write(name: &str) -> Action {
     Action::Delete { target: Target::namespaced(Kind::Pod, "n", name), uid: String::new(), dry_run: false }
 }
 
 /// Facts in which nothing in Kubernetes is in the way. `runs` and `recorded` say what is left of the member.
-pub fn facts<'a>(
+pub(crate) fn facts<'a>(
     view: &'a GarageView,
     timings: &'a Timings,
     now: Time,
@@ -91,13 +91,13 @@ pub fn facts<'a>(
     }
 }
 
-pub fn is_write(action: &Action, name: &str) -> bool {
+pub(crate) fn is_write(action: &Action, name: &str) -> bool {
     *action == write(name)
 }
 
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools)]
-pub struct World {
+pub(crate) struct World {
     pub now: i64,
     pub garage: Garage,
     pub timings: Timings,
@@ -118,7 +118,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let role = Role { zone: "z".to_owned(), capacity: Some(1 << 30), tags: Vec::new() };
         let all: Vec<NodeId> = REST.into_iter().chain([LEAVING]).map(id).collect();
         let mut garage = Garage::settled(7, &all.iter().map(|id| (*id, role.clone())).collect(), &all);
@@ -142,7 +142,7 @@ impl World {
     }
 
     /// A fifth node runs without a role, and is to take over.
-    pub fn with_heir() -> Self {
+    pub(crate) fn with_heir() -> Self {
         let role = Role { zone: "z".to_owned(), capacity: Some(1 << 30), tags: Vec::new() };
         let mut world = Self { heir: Some(heir::Heir { id: Some(id(HEIR)), role: Ok(role) }), ..Self::new() };
         world.garage.start_empty(id(HEIR));
@@ -151,21 +151,21 @@ impl World {
     }
 
     /// The member is dead, and its loss is acknowledged.
-    pub fn lost() -> Self {
+    pub(crate) fn lost() -> Self {
         let mut world = Self { acknowledged: Some(id(LEAVING)), ..Self::new() };
         world.garage.up.remove(&id(LEAVING));
         world
     }
 
-    pub fn phase(&self) -> Option<Phase> {
+    pub(crate) fn phase(&self) -> Option<Phase> {
         self.stored.as_ref().map(|removal| removal.phase)
     }
 
-    pub fn reason(&self) -> Reason {
+    pub(crate) fn reason(&self) -> Reason {
         self.condition.as_ref().unwrap().reason
     }
 
-    pub fn view(&self) -> GarageView {
+    pub(crate) fn view(&self) -> GarageView {
         let order: Vec<NodeId> = REST.into_iter().chain([LEAVING, HEIR]).map(id).collect();
         let mut view = self.garage.view(&order, None);
         if self.garage.up.contains(&id(LEAVING)) {
@@ -194,7 +194,7 @@ impl World {
         view
     }
 
-    pub fn facts<'a>(&'a self, view: &'a GarageView) -> Facts<'a> {
+    pub(crate) fn facts<'a>(&'a self, view: &'a GarageView) -> Facts<'a> {
         let started = self.stored.as_ref().and_then(|removal| removal.proof_after);
         let ended = started.filter(|started| self.provable && at(self.now).seconds_since(*started) >= PROOF);
         Facts {
@@ -211,14 +211,14 @@ impl World {
     }
 
     /// What the next reconciliation decides after `change` was made to what it sees.
-    pub fn decide(&self, change: impl FnOnce(&mut GarageView)) -> RemovalStep {
+    pub(crate) fn decide(&self, change: impl FnOnce(&mut GarageView)) -> RemovalStep {
         let mut view = self.view();
         change(&mut view);
         step(&self.facts(&view), self.stored.as_ref().unwrap())
     }
 
     /// Twenty seconds and one reconciliation, in which each write or call may fail.
-    pub fn turn(&mut self) {
+    pub(crate) fn turn(&mut self) {
         self.now += 20;
         self.garage.tick();
         // Garage does not list a staged role that the node has already, which a late call leaves.
@@ -290,7 +290,7 @@ impl World {
         fault.is_none()
     }
 
-    pub fn run_to(&mut self, phase: Phase) {
+    pub(crate) fn run_to(&mut self, phase: Phase) {
         for _ in 0..300 {
             if self.phase() == Some(phase) {
                 return;
@@ -300,7 +300,7 @@ impl World {
         panic!("{phase:?} was not reached: {:?}", self.condition);
     }
 
-    pub fn turns(&mut self, turns: usize) {
+    pub(crate) fn turns(&mut self, turns: usize) {
         (0..turns).for_each(|_| self.turn());
     }
 }

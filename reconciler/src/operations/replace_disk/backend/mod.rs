@@ -22,7 +22,7 @@ use crate::site_requests::{Api, Error, Site};
 
 /// The state of a member's disks.
 #[derive(Debug, Clone)]
-pub struct Disks {
+pub(crate) struct Disks {
     /// H30: whether the member is stopped well enough to replace them.
     pub stopped: Result<(), String>,
     /// The selected directories of a pool.
@@ -105,7 +105,7 @@ pub fn permissions(swap: &Swap<'_>) -> Vec<Permission> {
 }
 
 /// The image of the Pods that work on the disks; empty for the default.
-pub fn image<'a>(site: &'a Site, record: &'a Record) -> &'a str {
+pub(crate) fn image<'a>(site: &'a Site, record: &'a Record) -> &'a str {
     site.cluster.annotation(REPLACE_DISK_IMAGE).map_or(&record.image, str::trim)
 }
 
@@ -148,7 +148,13 @@ impl Objects {
     }
 
     /// The state of the disks. `machine` is the Node that had the old ones.
-    pub fn disks(&self, site: &Site, record: &Record, machine: Machine, now: Time) -> Result<Disks, Error> {
+    pub(crate) fn disks(
+        &self,
+        site: &Site,
+        record: &Record,
+        machine: Machine,
+        now: Time,
+    ) -> Result<Disks, Error> {
         let (mut disks, claims) = match self {
             Self::Pool(_) => (disk::swap::disks(site, &record.swap(), machine)?, Vec::new()),
             Self::Claims(member) => (claims::fresh::disks(site, member, record, now), member.claim_uids()),
@@ -163,7 +169,12 @@ impl Objects {
     }
 
     /// H46: the spec of the Pod that checks that the new disks are empty and prepares them, or that moves metadata (U10).
-    pub fn task(&self, site: &Site, record: &Record, machine: Machine) -> Result<Option<Value>, Error> {
+    pub(crate) fn task(
+        &self,
+        site: &Site,
+        record: &Record,
+        machine: Machine,
+    ) -> Result<Option<Value>, Error> {
         let swap = record.swap();
         let direction =
             if record.step == Step::Cancel { aside::Direction::Back } else { aside::Direction::Aside };
@@ -208,7 +219,7 @@ impl Objects {
     }
 
     /// H50: the object for the new disks that the API server would refuse, and why.
-    pub async fn refusal(&self, api: &Api, swap: &Swap<'_>) -> Option<String> {
+    pub(crate) async fn refusal(&self, api: &Api, swap: &Swap<'_>) -> Option<String> {
         match self {
             Self::Pool(_) => None,
             Self::Claims(member) => Box::pin(claims::fresh::refusal(api, member, swap.new)).await,

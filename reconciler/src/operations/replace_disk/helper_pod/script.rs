@@ -37,7 +37,7 @@ pub fn command(task: &Task, result: &str) -> Vec<String> {
 }
 
 /// The script for these steps. The root directory of the Node is visible at `node`, which is empty on the Node itself.
-pub fn prepare(node: &str, steps: &[Step]) -> String {
+pub(crate) fn prepare(node: &str, steps: &[Step]) -> String {
     let lines =
         [without_comments(STEPS), format!("node={}", quote(node))].into_iter().chain(steps.iter().map(line));
     lines.map(|line| line + "\n").collect()

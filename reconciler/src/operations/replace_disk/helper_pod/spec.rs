@@ -61,7 +61,7 @@ impl Helper {
     }
 
     /// A Pod spec that runs as Garage does, so it has the same access to the files.
-    pub fn as_garage(&self) -> Value {
+    pub(crate) fn as_garage(&self) -> Value {
         let (mut spec, garage, template) = (self.base(), self.garage(), json!(self.template));
         copy(&template, &mut spec, &["securityContext"]);
         copy(&garage, &mut spec["containers"][0], &["securityContext"]);
@@ -78,7 +78,7 @@ impl Helper {
     }
 
     /// A Pod spec that runs as root, to prepare a new file system for Garage's user. Otherwise it is as confined as Garage.
-    pub fn as_root(&self) -> Value {
+    pub(crate) fn as_root(&self) -> Value {
         let (mut spec, of_garage) = (self.base(), self.garage()["securityContext"].take());
         let mut context = json!({"runAsUser": 0});
         copy(&json!(self.template.security_context), &mut context, &PROFILES);
@@ -93,7 +93,7 @@ impl Helper {
 }
 
 /// Copies those of the fields that are set.
-pub fn copy(from: &Value, to: &mut Value, fields: &[&str]) {
+pub(crate) fn copy(from: &Value, to: &mut Value, fields: &[&str]) {
     for (field, value) in fields.iter().filter_map(|field| Some((field, from.get(field)?))) {
         to[field] = value.clone();
     }

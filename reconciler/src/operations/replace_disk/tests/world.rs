@@ -14,16 +14,16 @@ use super::site_requests::request::Plan;
 use super::site_requests::{Error, Site};
 use super::{Consent, begin};
 
-pub const CLAIMS: &str = "n2";
-pub const POOL: &str = "fast/kn-2";
+pub(crate) const CLAIMS: &str = "n2";
+pub(crate) const POOL: &str = "fast/kn-2";
 
-pub fn at(minute: i64) -> Time {
+pub(crate) fn at(minute: i64) -> Time {
     Time::new("2026-01-02T03:00:00Z".parse().unwrap()).plus_seconds(60 * minute)
 }
 
 /// A site whose second member is the subject. Every member is healthy until it is changed.
 #[derive(Clone)]
-pub struct World {
+pub(crate) struct World {
     pub name: &'static str,
     pub annotations: Value,
     pub status: Value,
@@ -32,7 +32,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(name: &'static str) -> Self {
+    pub(crate) fn new(name: &'static str) -> Self {
         let members = (1..=3).map(|n| {
             let mut node = json!(member(n));
             if name == CLAIMS {
@@ -46,11 +46,11 @@ impl World {
         Self { name, annotations: json!({}), status, members: members.collect(), machine: Machine::Ready }
     }
 
-    pub fn member(&self) -> MemberName {
+    pub(crate) fn member(&self) -> MemberName {
         self.name.parse::<holdfast_crds::operations::requests::HoldRequest>().unwrap().0
     }
 
-    pub fn site(&self) -> Site {
+    pub(crate) fn site(&self) -> Site {
         let members = self.members.iter().map(|node| from_value(node.clone()).unwrap()).collect();
         let mut site = Site::new(cluster(&self.annotations, &self.status), members);
         site.cluster.metadata.uid = Some("uid".to_owned());
@@ -63,7 +63,7 @@ impl World {
         site
     }
 
-    pub fn with_condition(mut self, kind: &str, status: &str, reason: &str) -> Self {
+    pub(crate) fn with_condition(mut self, kind: &str, status: &str, reason: &str) -> Self {
         let conditions = self.status["conditions"].as_array_mut().unwrap();
         conditions.retain(|it| it["type"] != kind);
         conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": self.name, "lastTransitionTime": at(0)}));
@@ -71,21 +71,21 @@ impl World {
     }
 
     /// The member at this index is not seen by its peers.
-    pub fn with_down(mut self, index: usize) -> Self {
+    pub(crate) fn with_down(mut self, index: usize) -> Self {
         self.members[index]["status"]["connected"] = json!(false);
         self
     }
 
-    pub fn with_other_identity(mut self) -> Self {
+    pub(crate) fn with_other_identity(mut self) -> Self {
         self.members[1]["status"]["conditions"] = json!([{"type": "Ready", "status": "False", "reason": "ReconcileFailed", "message": "", "lastTransitionTime": at(0)}]);
         self.with_down(1)
     }
 
-    pub fn with_machine(self, machine: Machine) -> Self {
+    pub(crate) fn with_machine(self, machine: Machine) -> Self {
         Self { machine, ..self }
     }
 
-    pub fn with_service(mut self, operation: &str, phase: &str) -> Self {
+    pub(crate) fn with_service(mut self, operation: &str, phase: &str) -> Self {
         let (garage_node, pool, _) = self.member().to_record();
         self.status["nodeLocalService"] = json!({"pool": pool, "garageNode": garage_node, "kubernetesNode": "kn-2",
             "operation": operation, "phase": phase, "startedAt": at(5)});
@@ -93,7 +93,7 @@ impl World {
     }
 
     /// The member is held, and the condition of the hold has this reason.
-    pub fn held(mut self, reason: &str) -> Self {
+    pub(crate) fn held(mut self, reason: &str) -> Self {
         self.annotations[key::OUT_OF_SERVICE] = json!(self.name);
         let phase = match reason {
             "Terminating" | "TerminationUnconfirmed" => "Terminating",
@@ -105,7 +105,7 @@ impl World {
     }
 
     /// The last proof completed at this minute, and has answered the current request.
-    pub fn verified(mut self, minute: i64) -> Self {
+    pub(crate) fn verified(mut self, minute: i64) -> Self {
         let token = &self.annotations[key::VERIFY_REDUNDANCY];
         self.status["redundancy"] = json!({"verification": {"phase": "Verified", "requestToken": token,
             "startedAt": at(minute - 14), "verifiedAt": at(minute)}});
@@ -113,7 +113,7 @@ impl World {
     }
 
     /// `words` are options of the request, and the confirmations `--unverified` and `--swapped`.
-    pub fn request(&self, words: &str) -> (DiskRequest, Consent) {
+    pub(crate) fn request(&self, words: &str) -> (DiskRequest, Consent) {
         let consent = Consent {
             unverified: words.contains("--unverified"),
             swapped: words.contains("--swapped"),
@@ -123,13 +123,13 @@ impl World {
         (format!("{}/{} {}", self.name, id(2), options.join(" ")).parse().unwrap(), consent)
     }
 
-    pub fn plan(&self, words: &str) -> Result<Record, Error> {
+    pub(crate) fn plan(&self, words: &str) -> Result<Record, Error> {
         let (request, consent) = self.request(words);
         begin::plan(&self.site(), &request, self.machine, consent, at(0))
     }
 
     /// With a replacement that has reached this step.
-    pub fn replacing(mut self, flags: &str, step: Step) -> Self {
+    pub(crate) fn replacing(mut self, flags: &str, step: Step) -> Self {
         let mut record = Self::new(self.name).plan(flags).unwrap().at(step, at(6));
         if step > Step::Hold {
             record.hold_started_at = Some(at(5));
@@ -141,16 +141,16 @@ impl World {
         self.with_record(|_| record)
     }
 
-    pub fn with_record(mut self, change: impl FnOnce(Option<Record>) -> Record) -> Self {
+    pub(crate) fn with_record(mut self, change: impl FnOnce(Option<Record>) -> Record) -> Self {
         self.annotations[key::REPLACE_DISK] = json!(change(self.site().cluster.disk_replacement()).text());
         self
     }
 
-    pub fn record(&self) -> Record {
+    pub(crate) fn record(&self) -> Record {
         Record::of(&self.site().cluster).unwrap().unwrap()
     }
 
-    pub fn apply(mut self, plan: &Plan) -> Self {
+    pub(crate) fn apply(mut self, plan: &Plan) -> Self {
         for (key, value) in
             plan.also.iter().map(|(key, value)| (*key, value)).chain([(plan.key, &plan.value)])
         {
@@ -161,7 +161,7 @@ impl World {
         self
     }
 
-    pub fn with_identity(mut self, n: u8) -> Self {
+    pub(crate) fn with_identity(mut self, n: u8) -> Self {
         self.members[1]["status"]["nodeId"] = json!(id(n));
         self
     }

@@ -14,14 +14,14 @@ use crate::observe::{
 use crate::testing::sim::answers;
 
 /// The ticks after which Garage checks a block that has lost its last reference.
-pub const GRACE: u8 = 3;
+pub(crate) const GRACE: u8 = 3;
 
-pub fn id(n: usize) -> NodeId {
+pub(crate) fn id(n: usize) -> NodeId {
     NodeId::from_bytes([u8::try_from(n).unwrap() + 1; 32])
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Place {
+pub(crate) enum Place {
     #[default]
     Outside,
     Storage,
@@ -30,7 +30,7 @@ pub enum Place {
 }
 
 impl Place {
-    pub fn role(self) -> Option<Role> {
+    pub(crate) fn role(self) -> Option<Role> {
         let role = |capacity, tags| Some(Role { zone: "z".to_owned(), capacity, tags });
         match self {
             Self::Outside => None,
@@ -41,7 +41,7 @@ impl Place {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum File {
+pub(crate) enum File {
     #[default]
     Absent,
     /// It is only in the page cache.
@@ -52,7 +52,7 @@ pub enum File {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Check {
+pub(crate) enum Check {
     #[default]
     None,
     /// It is due once the grace period is over.
@@ -63,7 +63,7 @@ pub enum Check {
 
 /// What a node's database has about the block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Rows {
+pub(crate) struct Rows {
     pub has_reference: bool,
     /// A check is queued that fetches the block.
     pub fetches: bool,
@@ -74,7 +74,7 @@ pub struct Rows {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Power {
+pub(crate) enum Power {
     #[default]
     On,
     Off,
@@ -83,7 +83,7 @@ pub enum Power {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Node {
+pub(crate) struct Node {
     pub place: Place,
     /// The current layout version gives it the block's partition.
     pub holds: bool,
@@ -99,7 +99,7 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn is_up(&self) -> bool {
+    pub(crate) fn is_up(&self) -> bool {
         self.power == Power::On
     }
 
@@ -116,14 +116,14 @@ impl Node {
         self.file = if self.is_volatile { File::Unsynced } else { File::Intact };
     }
 
-    pub fn has_copy(&self) -> bool {
+    pub(crate) fn has_copy(&self) -> bool {
         matches!(self.file, File::Unsynced | File::Intact)
     }
 }
 
 /// What Garage does by itself, at any speed.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Work {
+pub(crate) enum Work {
     Settles,
     SendsReference(usize),
     Checks(usize),
@@ -131,7 +131,7 @@ pub enum Work {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Garage {
+pub(crate) struct Garage {
     pub nodes: Vec<Node>,
     pub version: u64,
     /// The version before is still live.
@@ -140,7 +140,7 @@ pub struct Garage {
 
 impl Garage {
     /// The first `factor` nodes have the block, and the first `members` have a role.
-    pub fn new(factor: usize, members: usize, count: usize) -> Self {
+    pub(crate) fn new(factor: usize, members: usize, count: usize) -> Self {
         let node = |n: usize| {
             let rows = Rows { has_reference: n < factor, ..Rows::default() };
             Node {
@@ -155,17 +155,17 @@ impl Garage {
         Self { nodes: (0..count).map(node).collect(), version: 1, is_draining: false }
     }
 
-    pub fn indices(&self, test: impl Fn(&Node) -> bool) -> Vec<usize> {
+    pub(crate) fn indices(&self, test: impl Fn(&Node) -> bool) -> Vec<usize> {
         (0..self.nodes.len()).filter(|n| test(&self.nodes[*n])).collect()
     }
 
-    pub fn work(&self) -> impl Iterator<Item = Work> + use<> {
+    pub(crate) fn work(&self) -> impl Iterator<Item = Work> + use<> {
         let of = |n| [Work::SendsReference(n), Work::Checks(n), Work::Fetches(n)];
         [Work::Settles].into_iter().chain((0..self.nodes.len()).flat_map(of))
     }
 
     /// Does the work if it is pending and possible.
-    pub fn perform(&mut self, work: Work) {
+    pub(crate) fn perform(&mut self, work: Work) {
         let holders = self.indices(|it| it.holds);
         let are_up = holders.iter().all(|n| self.nodes[*n].is_up());
         match work {
@@ -181,7 +181,9 @@ impl Garage {
                 }
             }
             Work::SendsReference(n) if self.has_reference_to_send(n) && are_up => {
-                holders.iter().for_each(|holder| self.nodes[*holder].receive_reference());
+                for holder in &holders {
+                    self.nodes[*holder].receive_reference();
+                }
                 self.nodes[n].syncs_soon = false;
                 self.nodes[n].rows = Rows { check: Check::Queued, grace: GRACE, ..Rows::default() };
             }
@@ -228,7 +230,7 @@ impl Garage {
     }
 
     /// A blocks repair on every storage node, which makes a check of each file and each reference due.
-    pub fn repair(&mut self) {
+    pub(crate) fn repair(&mut self) {
         for node in self.nodes.iter_mut().filter(|it| it.is_up() && it.place == Place::Storage) {
             node.rows.fetches |= node.rows.has_reference && node.file == File::Absent;
             if !node.rows.has_reference && node.file != File::Absent && node.rows.grace == 0 {
@@ -237,12 +239,12 @@ impl Garage {
         }
     }
 
-    pub fn clear_queue(&mut self, n: usize) {
+    pub(crate) fn clear_queue(&mut self, n: usize) {
         let rows = &mut self.nodes[n].rows;
         (rows.check, rows.fetches) = (Check::None, false);
     }
 
-    pub fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         for node in &mut self.nodes {
             node.past = if node.is_up() { [node.past[1], node.rows] } else { [node.rows; 2] };
             for rows in node.past.iter_mut().chain([&mut node.rows]) {
@@ -256,7 +258,7 @@ impl Garage {
     }
 
     /// Stops a node. With `past`, it loses power, and its database returns to that state.
-    pub fn stop(&mut self, n: usize, past: Option<usize>) {
+    pub(crate) fn stop(&mut self, n: usize, past: Option<usize>) {
         let node = &mut self.nodes[n];
         node.power = Power::Off;
         node.rows = past.map_or(node.rows, |past| node.past[past]);
@@ -266,7 +268,7 @@ impl Garage {
         }
     }
 
-    pub fn core(&self, factor: usize, version: &str) -> Core {
+    pub(crate) fn core(&self, factor: usize, version: &str) -> Core {
         let roles = self.nodes.iter().enumerate().filter_map(|(n, it)| Some((id(n), it.place.role()?)));
         let state = |(n, node): (usize, &Node)| {
             let mut state = answers::node(node.is_up(), Partition { available: 1 << 31, total: 1 << 31 });
@@ -287,7 +289,7 @@ impl Garage {
     }
 
     /// What the Admin API reports.
-    pub fn view(&self, factor: usize, version: &str) -> GarageView {
+    pub(crate) fn view(&self, factor: usize, version: &str) -> GarageView {
         let mut view = GarageView::not_observed(NotObserved { what: String::new() });
         view.core = Ok(self.core(factor, version));
         let state = |is_busy: bool| if is_busy { WorkerState::Busy } else { WorkerState::Idle };

@@ -225,7 +225,7 @@ impl Site {
         }
         record = transit::with_clears(record, clears.iter(), now);
         for node in clears.iter().filter_map(transit::cleared_node).filter(|_| !crashes) {
-            world.garage.clear_queue((0..).find(|n| id(*n) == node).unwrap());
+            world.garage.clear_queue((0..usize::from(u8::MAX)).find(|n| id(*n) == node).unwrap());
         }
         // The proof decides from the record as it was stored before.
         let is_paused = world.record.as_ref().is_some_and(BlockTransit::pauses_proof);

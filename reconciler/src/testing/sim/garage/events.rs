@@ -91,7 +91,7 @@ impl Garage {
     }
 
     /// Clients write so much for a moment that the Merkle trees lag behind by this many seconds.
-    pub fn burst(&mut self, lag: i64) {
+    pub(crate) fn burst(&mut self, lag: i64) {
         let before: Vec<Set> = self.nodes.iter().map(|n| n.items).collect();
         for _ in 0..2 {
             self.write();
@@ -169,7 +169,7 @@ impl Garage {
     }
 
     /// Every storage node restarts with an empty database, of another engine or of the same. Identities and blocks stay.
-    pub fn empty_databases(&mut self, other_engine: bool) {
+    pub(crate) fn empty_databases(&mut self, other_engine: bool) {
         let storage: Vec<usize> = (0..self.nodes.len()).filter(|x| self.nodes[*x].storage).collect();
         for x in storage {
             self.kill(x);
@@ -184,7 +184,7 @@ impl Garage {
     }
 
     /// Every node restarts with the database that it had before. What was written meanwhile is given up.
-    pub fn restore_databases(&mut self) {
+    pub(crate) fn restore_databases(&mut self) {
         for x in 0..self.nodes.len() {
             let Some((engine, items)) = self.nodes[x].old_database.take() else { continue };
             self.kill(x);
@@ -270,7 +270,7 @@ impl Garage {
     }
 
     /// Fills a disk, or frees space on it.
-    pub fn fill(&mut self, x: usize, data: bool, full: bool) {
+    pub(crate) fn fill(&mut self, x: usize, data: bool, full: bool) {
         let node = &mut self.nodes[x];
         let kind = if data { FaultKind::DataFull } else { FaultKind::MetadataFull };
         if full {
@@ -286,7 +286,7 @@ impl Garage {
     }
 
     /// The data disk is read-only, or can be written again.
-    pub fn read_only(&mut self, x: usize, on: bool) {
+    pub(crate) fn read_only(&mut self, x: usize, on: bool) {
         let node = &mut self.nodes[x];
         if on {
             node.open_fault(FaultKind::ReadOnly);
@@ -297,7 +297,7 @@ impl Garage {
     }
 
     /// The data disk goes from under the running process: what comes now lies beneath.
-    pub fn unmount(&mut self, x: usize) {
+    pub(crate) fn unmount(&mut self, x: usize) {
         let node = &mut self.nodes[x];
         if node.unmounted.is_none() && node.alive == Alive::Up {
             node.open_fault(FaultKind::Unmounted);
@@ -313,7 +313,7 @@ impl Garage {
     }
 
     /// Mounts the disk again. The blocks that were written meanwhile are silently missing.
-    pub fn mount(&mut self, x: usize) {
+    pub(crate) fn mount(&mut self, x: usize) {
         let node = &mut self.nodes[x];
         if let Some(hidden) = node.unmounted.take() {
             let fault = node.fault(FaultKind::Unmounted);
@@ -342,7 +342,7 @@ impl Garage {
     }
 
     /// An administrator retries all errors. In 2.5.0 the list empties immediately, and no worker is notified.
-    pub fn retry_errors(&mut self, x: usize) {
+    pub(crate) fn retry_errors(&mut self, x: usize) {
         let wakes = if self.version == GarageVersion::V250 { self.now + 60 } else { self.now };
         let node = &mut self.nodes[x];
         if node.alive == Alive::Up {
@@ -358,7 +358,7 @@ impl Garage {
     }
 
     /// A whole scrub: what lies there wrong is found and fetched again.
-    pub fn scrub(&mut self, x: usize) {
+    pub(crate) fn scrub(&mut self, x: usize) {
         let now = self.now;
         let node = &mut self.nodes[x];
         if node.alive == Alive::Up {
@@ -374,7 +374,7 @@ impl Garage {
     }
 
     /// One more version with other tags or another capacity; it settles some seconds later.
-    pub fn change_layout(&mut self, tags_only: bool) {
+    pub(crate) fn change_layout(&mut self, tags_only: bool) {
         self.layout.version += 1;
         if tags_only {
             self.layout.tag += 1;
@@ -396,7 +396,7 @@ impl Garage {
 
     /// One version takes a dead node's role for an empty new identity (the refill). Its metadata
     /// comes with the syncs, and a settled history does not say that it did.
-    pub fn replace(&mut self, x: usize) {
+    pub(crate) fn replace(&mut self, x: usize) {
         if self.nodes[x].alive != Alive::Down || !self.nodes[x].storage || self.nodes.len() > 6 {
             return;
         }

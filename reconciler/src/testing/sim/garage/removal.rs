@@ -7,7 +7,7 @@ const HANDOVER_DELAY: i64 = 610;
 
 impl Garage {
     /// One version takes a node's role away. With a dead node it settles only after [`Self::skip_dead`].
-    pub fn remove_role(&mut self, x: usize) {
+    pub(crate) fn remove_role(&mut self, x: usize) {
         self.nodes[x].storage = false;
         self.layout.version += 1;
         self.layout.draining_until = Some(NEVER);
@@ -17,7 +17,7 @@ impl Garage {
     }
 
     /// The old version is retired some seconds later.
-    pub fn skip_dead(&mut self) {
+    pub(crate) fn skip_dead(&mut self) {
         if self.layout.draining_until == Some(NEVER) {
             self.layout.draining_until = Some(self.now + self.rng.between(2, 100));
         }
@@ -25,7 +25,7 @@ impl Garage {
 
     /// A node without a role sends its items away once the layout has settled, and offers each block ten minutes later. Call it
     /// before time passes.
-    pub fn hand_over(&mut self, x: usize, seconds: i64) {
+    pub(crate) fn hand_over(&mut self, x: usize, seconds: i64) {
         let holders: Vec<usize> = (0..self.nodes.len()).filter(|y| self.nodes[*y].storage).collect();
         if self.nodes[x].storage || self.layout.draining_until.is_some() {
             return;

@@ -46,7 +46,7 @@ impl Garage {
     }
 
     /// A launch that is executed only later.
-    pub fn begin_later(&mut self, x: usize, blocks: bool, after: i64) {
+    pub(crate) fn begin_later(&mut self, x: usize, blocks: bool, after: i64) {
         let at = self.now + after;
         let lacked = self.missing(x) & !self.nodes[x].items;
         self.nodes[x].late.push((at, blocks, lacked));

@@ -10,28 +10,28 @@ use crate::observe::{Role, StagedChange};
 use crate::testing::fixtures::faults::{Fault, Faults};
 use crate::testing::fixtures::layout::Garage;
 
-pub fn id(byte: u8) -> NodeId {
+pub(crate) fn id(byte: u8) -> NodeId {
     NodeId::from_bytes([byte; 32])
 }
 
-pub const A: u8 = 0x11;
-pub const B: u8 = 0x22;
-pub const OLD: u8 = 0x0f;
-pub const NEW: u8 = 0xc3;
+pub(crate) const A: u8 = 0x11;
+pub(crate) const B: u8 = 0x22;
+pub(crate) const OLD: u8 = 0x0f;
+pub(crate) const NEW: u8 = 0xc3;
 
-pub fn at(second: i64) -> Time {
+pub(crate) fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-pub fn member_name() -> MemberName {
+pub(crate) fn member_name() -> MemberName {
     MemberName::Pool { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
 }
 
-pub fn request() -> ReplaceRequest {
+pub(crate) fn request() -> ReplaceRequest {
     format!("fast/kn-1/{}", id(OLD)).parse().unwrap()
 }
 
-pub fn role(node: &str) -> Role {
+pub(crate) fn role(node: &str) -> Role {
     let tags = ["cluster:a/b", "node-local-pool:fast"].map(str::to_owned).into_iter();
     Role {
         zone: "z".to_owned(),
@@ -42,13 +42,13 @@ pub fn role(node: &str) -> Role {
     }
 }
 
-pub fn reason(step: &RefillStep) -> Reason {
+pub(crate) fn reason(step: &RefillStep) -> Reason {
     step.condition.as_ref().expect("a condition").reason
 }
 
 /// What is so in Garage and in Kubernetes.
 #[derive(Debug, Clone)]
-pub struct World {
+pub(crate) struct World {
     pub now: i64,
     pub garage: Garage,
     /// The node that a reconcile asks first.
@@ -63,7 +63,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let roles: BTreeMap<NodeId, Role> =
             [(A, "kn-2"), (B, "kn-3"), (OLD, "kn-1")].map(|(byte, node)| (id(byte), role(node))).into();
         let mut garage = Garage::settled(7, &roles, &[A, B].map(id));
@@ -82,24 +82,24 @@ impl World {
         }
     }
 
-    pub fn down(&mut self, byte: u8) {
+    pub(crate) fn down(&mut self, byte: u8) {
         self.garage.up.remove(&id(byte));
     }
 
-    pub fn back(&mut self, byte: u8) {
+    pub(crate) fn back(&mut self, byte: u8) {
         self.garage.up.insert(id(byte));
     }
 
     /// Changes the roles on every node that has a layout, as an external change that has long settled.
-    pub fn roles(&mut self, mut change: impl FnMut(&mut BTreeMap<NodeId, Role>)) {
+    pub(crate) fn roles(&mut self, mut change: impl FnMut(&mut BTreeMap<NodeId, Role>)) {
         self.garage.everywhere(|known| change(&mut known.roles));
     }
 
-    pub fn stage(&mut self, changes: &[StagedChange]) {
+    pub(crate) fn stage(&mut self, changes: &[StagedChange]) {
         self.garage.everywhere(|known| known.staged = changes.to_vec());
     }
 
-    pub fn view(&self) -> GarageView {
+    pub(crate) fn view(&self) -> GarageView {
         let mut order = [A, B, NEW, 0x33].map(id);
         order.sort_by_key(|one| *one != id(self.first));
         let recorded =
@@ -107,7 +107,7 @@ impl World {
         self.garage.view(&order, recorded)
     }
 
-    pub fn facts<'a>(&self, view: &'a GarageView, request: &'a ReplaceRequest) -> Facts<'a> {
+    pub(crate) fn facts<'a>(&self, view: &'a GarageView, request: &'a ReplaceRequest) -> Facts<'a> {
         let write = |kind: &str| Write::Patch {
             target: Target::namespaced(Kind::GarageNode, "n", kind),
             status: kind == "status",
@@ -148,7 +148,7 @@ impl World {
         }
     }
 
-    pub fn decide(&self, view: &GarageView, request: &ReplaceRequest) -> RefillStep {
+    pub(crate) fn decide(&self, view: &GarageView, request: &ReplaceRequest) -> RefillStep {
         let mut facts = self.facts(view, request);
         let first = step(&facts, self.stored.as_ref());
         if first.checks.is_empty() {
@@ -161,12 +161,12 @@ impl World {
     }
 
     /// What a reconcile would decide now.
-    pub fn decided(&self) -> RefillStep {
+    pub(crate) fn decided(&self) -> RefillStep {
         self.decide(&self.view(), &request())
     }
 
     /// Performs an action; answers whether it was surely executed.
-    pub fn perform(&mut self, action: &Action) -> bool {
+    pub(crate) fn perform(&mut self, action: &Action) -> bool {
         let Action::Patch { target, dry_run: false, .. } = action else {
             if matches!(action, Action::ApplyLayout { .. }) {
                 assert!(
@@ -207,7 +207,7 @@ impl World {
     }
 
     /// One reconcile: the status first, and the actions only if that write succeeded.
-    pub fn reconcile(&mut self) -> RefillStep {
+    pub(crate) fn reconcile(&mut self) -> RefillStep {
         self.garage.crashed = false;
         let decided = self.decided();
         if decided.service != self.stored {
@@ -228,13 +228,13 @@ impl World {
     }
 
     /// Time goes on.
-    pub fn advance(&mut self, seconds: i64) {
+    pub(crate) fn advance(&mut self, seconds: i64) {
         self.now += seconds;
         self.garage.tick();
         self.check();
     }
 
-    pub fn check(&self) {
+    pub(crate) fn check(&self) {
         for (byte, known) in self.garage.nodes.iter().filter(|(_, known)| known.version > 0) {
             let (old, new) = (known.roles.contains_key(&id(OLD)), known.roles.contains_key(&id(NEW)));
             assert!(old != new, "never both, never neither: {}", byte.short());
@@ -247,16 +247,16 @@ impl World {
     }
 
     /// Which versions were applied here, and how often.
-    pub fn applies(&self) -> Vec<(u64, usize)> {
+    pub(crate) fn applies(&self) -> Vec<(u64, usize)> {
         self.garage.made.iter().map(|(number, made)| (*number, made.len())).collect()
     }
 
-    pub fn phase(&self) -> Option<Phase> {
+    pub(crate) fn phase(&self) -> Option<Phase> {
         self.stored.as_ref().map(|maintenance| maintenance.phase)
     }
 
     /// Reconciles without further faults until the phase is reached.
-    pub fn run_to(&mut self, phase: Phase) {
+    pub(crate) fn run_to(&mut self, phase: Phase) {
         for _ in 0..120 {
             if self.phase() == Some(phase) {
                 return;
@@ -268,7 +268,7 @@ impl World {
     }
 
     /// Asserts the final state, and that further reconciles change nothing.
-    pub fn assert_replaced(&mut self, about: &dyn std::fmt::Debug) {
+    pub(crate) fn assert_replaced(&mut self, about: &dyn std::fmt::Debug) {
         assert_eq!(self.phase(), Some(Phase::Completed), "{about:?}: {:?}\n{:#?}", self.stored, self.garage);
         assert_eq!((self.node, self.pin, self.status), ([id(NEW); 2], id(NEW), id(NEW)), "{about:?}");
         assert_eq!(self.garage.newest().trackers, None, "{about:?}: settled");
@@ -282,7 +282,7 @@ impl World {
     }
 
     /// A world in which these writes fail.
-    pub fn with_faults(plan: Vec<(usize, Fault)>, gossip_every: u32) -> Self {
+    pub(crate) fn with_faults(plan: Vec<(usize, Fault)>, gossip_every: u32) -> Self {
         let mut world = Self::new();
         world.garage.faults = Faults::of(plan);
         world.garage.gossip_every = gossip_every;

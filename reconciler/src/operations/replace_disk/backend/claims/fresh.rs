@@ -133,7 +133,7 @@ pub(crate) fn disks(site: &Site, member: &Member, record: &Record, now: Time) ->
 }
 
 /// N157: the new volumes wait for the member's Node, unless that is gone or off, or a move was requested.
-pub fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> Nodes<'a> {
+pub(crate) fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> Nodes<'a> {
     let own = site.record_of(swap.member).and_then(GarageNode::last_node);
     let own = own.filter(|_| matches!(machine, Machine::Ready | Machine::Down));
     swap.to_node.or(own).map_or_else(

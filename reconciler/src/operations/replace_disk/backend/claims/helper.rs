@@ -17,7 +17,7 @@ const MOUNT_PATH: &str = "/metadata";
 
 /// Where the new volumes of a member may be (N157).
 #[derive(Debug, PartialEq, Eq)]
-pub enum Nodes<'a> {
+pub(crate) enum Nodes<'a> {
     /// On this Node, even if they have to wait for it.
     Only(&'a str),
     /// On any but these.
@@ -49,7 +49,7 @@ pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value
 
 /// The spec of the Pod that checks that the new claims are empty. It is their first consumer, so its Node decides where their volumes
 /// are. It therefore has Garage's scheduling rules, and mounts the claims that stay as well.
-pub fn check(
+pub(crate) fn check(
     workload: &StatefulSet,
     mounted: &[Mounted],
     swap: &Swap<'_>,

@@ -205,7 +205,7 @@ pub(super) fn is_free(volume: &PersistentVolume) -> bool {
 }
 
 /// H15: whether the newest objects may exist on a single member. The operator also knows the mode with which each process started.
-pub fn has_one_copy(site: &Site) -> bool {
+pub(crate) fn has_one_copy(site: &Site) -> bool {
     site.cluster.spec.consistency_mode() == ConsistencyMode::Dangerous
         || site.has_hold_reason(OutOfServiceReason::NotProven)
             && site.cluster.service().is_some_and(|hold| hold.proven.is_some())

@@ -138,7 +138,7 @@ impl Member {
     }
 
     /// U4: whether its StatefulSet still has the claim templates from before a rebuild. It can be recreated only during the hold.
-    pub fn awaits_new_templates(&self, site: &Site) -> bool {
+    pub(crate) fn awaits_new_templates(&self, site: &Site) -> bool {
         let mut declared = self.declared.iter();
         declared
             .any(|(_, volumes)| crate::backend::awaits_new_templates(&site.cluster, &self.workload, volumes))
@@ -182,7 +182,11 @@ impl Member {
     }
 
     /// The empty claim that takes the place of a deleted one: what the operator would create, or else the recorded successor.
-    pub fn empty_claim(&self, mounted: &Mounted, found: &Found) -> Result<PersistentVolumeClaim, Error> {
+    pub(crate) fn empty_claim(
+        &self,
+        mounted: &Mounted,
+        found: &Found,
+    ) -> Result<PersistentVolumeClaim, Error> {
         let managed = self.declared.as_ref().filter(|_| !mounted.existing).and_then(|(uid, volumes)| {
             let wanted = volumes.all().find(|volume| volume.name == mounted.volume)?.managed()?;
             Some(crate::backend::empty_claim(&self.workload, uid, &mounted.claim, wanted))

@@ -29,7 +29,7 @@ pub struct Mounted {
 
 /// The metadata and data claims of a StatefulSet. A data path that was added later has no claim template, so only the
 /// `declared` volumes of the GarageNode show that the operator creates its claim.
-pub fn mounted(workload: &StatefulSet, declared: Option<&Volumes>) -> Vec<Mounted> {
+pub(crate) fn mounted(workload: &StatefulSet, declared: Option<&Volumes>) -> Vec<Mounted> {
     let Some(spec) = &workload.spec else { return Vec::new() };
     let templates = spec.volume_claim_templates.iter().flatten().map(|template| {
         let volume = template.name_any();
@@ -66,7 +66,7 @@ impl Stopped<'_> {
     }
 
     /// The same, whatever the state of the other members.
-    pub fn has_ended(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Error> {
+    pub(crate) fn has_ended(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Error> {
         let (cluster, arguments) = (&self.site.cluster, self.site.arguments());
         let refuse = |what: String| Err(Error::refused(what));
         let maintenance = cluster.service().filter(|maintenance| {
@@ -163,7 +163,7 @@ pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Res
 }
 
 /// The refusal for an `existingClaim` that is gone without a record.
-pub fn not_created(mounted: &Mounted) -> Error {
+pub(crate) fn not_created(mounted: &Mounted) -> Error {
     let what = format!(
         "the existingClaim {} does not exist, and the operator does not create it; create it, then run this command again",
         Quoted(&mounted.claim)
@@ -172,12 +172,12 @@ pub fn not_created(mounted: &Mounted) -> Error {
 }
 
 /// The PersistentVolume that a claim names.
-pub fn volume_name(claim: &PersistentVolumeClaim) -> Option<&str> {
+pub(crate) fn volume_name(claim: &PersistentVolumeClaim) -> Option<&str> {
     claim.spec.as_ref()?.volume_name.as_deref().filter(|name| !name.is_empty())
 }
 
 /// The UID of the claim that a volume is, or was, bound to.
-pub fn bound_claim(volume: &PersistentVolume) -> Option<&str> {
+pub(crate) fn bound_claim(volume: &PersistentVolume) -> Option<&str> {
     volume.spec.as_ref()?.claim_ref.as_ref()?.uid.as_deref()
 }
 

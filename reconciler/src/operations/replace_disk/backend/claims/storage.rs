@@ -21,7 +21,7 @@ const DISKS: [(&str, &str); 9] = [
 
 /// Why storage is not known to be free, as a phrase about it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Shared {
+pub(crate) enum Shared {
     /// Something else uses it.
     Yes(String),
     /// That cannot be ruled out.
@@ -41,7 +41,7 @@ enum Place<'v> {
 }
 
 /// Whether one of `others` uses this volume's storage, or a pool on one of `nodes`. The error says why the Nodes are not known.
-pub fn shared<'v>(
+pub(crate) fn shared<'v>(
     volume: &PersistentVolume,
     others: impl Iterator<Item = &'v PersistentVolume>,
     nodes: Result<&[ObjectMeta], &str>,

@@ -30,7 +30,7 @@ pub fn task(direction: Direction, metadata: &str, identity: NodeId) -> Task {
 }
 
 /// The spec of the Pod that does it. Its scheduling rules keep it apart from Garage (H21).
-pub fn pod(
+pub(crate) fn pod(
     site: &Site,
     member: &MemberName,
     identity: NodeId,

@@ -17,7 +17,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The hold can end at any time after this is printed, so the Pod goes through the scheduler, which enforces a required
 /// anti-affinity in both directions: it places this Pod only while Garage's is not on the Node, and Garage's only after this one has
 /// ended.
-pub fn spec(
+pub(crate) fn spec(
     cluster: &ClusterId,
     (pool, node): (&PoolName, &KubernetesNodeName),
     work: &Work,

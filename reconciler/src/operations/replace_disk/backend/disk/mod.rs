@@ -17,7 +17,7 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use self::work::Work;
-pub use self::work::{on_metadata, require_unused};
+pub(crate) use self::work::{on_metadata, require_unused};
 use super::Disk;
 use super::permit::hold_allows;
 use crate::operations::replace_disk::helper_pod::{self, Helper};
@@ -153,7 +153,7 @@ fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLo
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
-pub fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
+pub(crate) fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
     let maintenance =
         site.cluster.service().filter(|maintenance| maintenance.member_name().as_ref() == Some(member));
     if maintenance

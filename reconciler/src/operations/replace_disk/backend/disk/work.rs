@@ -8,7 +8,7 @@ use crate::operations::replace_disk::helper_pod::script;
 use crate::operations::replace_disk::helper_pod::task::{Step, Task};
 
 /// What is to be done on a member's directories.
-pub struct Work {
+pub(crate) struct Work {
     pub new: New,
     pub metadata: Directory,
     pub data: Vec<Directory>,
@@ -19,7 +19,7 @@ pub struct Work {
 }
 
 /// One directory of a member.
-pub struct Directory {
+pub(crate) struct Directory {
     /// Its path on the Node.
     pub path: String,
     /// Garage's Pod starts only if it contains the marker file (N7).
@@ -31,7 +31,12 @@ pub struct Directory {
 
 impl Work {
     /// `on_system_disk` lists the directories that need no disk of their own.
-    pub fn new(pool: &NodeLocalPool, layout: &DiskLayout, new: New, on_system_disk: &[String]) -> Self {
+    pub(crate) fn new(
+        pool: &NodeLocalPool,
+        layout: &DiskLayout,
+        new: New,
+        on_system_disk: &[String],
+    ) -> Self {
         let directory = |path: &str, kind: &str, read_only| {
             let path = clean_path(path);
             Directory {
@@ -52,14 +57,14 @@ impl Work {
     }
 
     /// All directories, the metadata first, each with whether it may be on a new disk.
-    pub fn directories(&self) -> impl Iterator<Item = (&Directory, bool)> {
+    pub(crate) fn directories(&self) -> impl Iterator<Item = (&Directory, bool)> {
         let data = self.data.iter().map(|data| (data, self.new != New::Database));
         std::iter::once((&self.metadata, self.new == New::All)).chain(data)
     }
 
     /// A command for a root shell on the Node. It runs in a shell of its own, so a refusal does not close the caller's, and the
     /// caller's aliases and options do not apply.
-    pub fn command(&self) -> String {
+    pub(crate) fn command(&self) -> String {
         let script = script::prepare("", &self.steps());
         let mut end = "END".to_owned();
         while script.lines().any(|line| line == end) {
@@ -69,7 +74,7 @@ impl Work {
     }
 
     /// The steps, in their order.
-    pub fn steps(&self) -> Vec<Step> {
+    pub(crate) fn steps(&self) -> Vec<Step> {
         let metadata = || self.metadata.path.clone();
         let new = |wanted: fn(&Directory) -> bool| {
             self.directories()
@@ -94,13 +99,13 @@ impl Work {
 }
 
 /// The task of a container that has the metadata claim of a member at `directory`, and none of its other volumes.
-pub fn on_metadata(new: New, directory: &str) -> Task {
+pub(crate) fn on_metadata(new: New, directory: &str) -> Task {
     Task::Prepare { node: String::new(), steps: keep(new, directory).chain([Step::Done]).collect() }
 }
 
 /// The task that checks that Garage has never used these directories. Only then does a `metadata` directory that stays forget
 /// the old ones.
-pub fn require_unused(directories: &[String], metadata: Option<&str>) -> Task {
+pub(crate) fn require_unused(directories: &[String], metadata: Option<&str>) -> Task {
     let checks = directories.iter().cloned().map(Step::RequireUnused);
     let changes = metadata.into_iter().flat_map(|directory| keep(New::Data, directory));
     Task::Prepare { node: String::new(), steps: checks.chain(changes).collect() }
