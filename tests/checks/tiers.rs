@@ -38,7 +38,7 @@ fn suites(files: &Files) -> Vec<(String, BTreeSet<String>)> {
     let suite = |found: regex_lite::Captures<'_>| {
         let paths = [".rs", "/mod.rs"].map(|end| format!("tests/suites/{}{end}", &found[2]));
         let source = paths.iter().find_map(|path| files.get(path)).unwrap();
-        let (_, rest) = source.split_once(&format!("pub fn {}() -> Suite", &found[3])).unwrap();
+        let (_, rest) = source.split_once(&format!(" fn {}() -> Suite", &found[3])).unwrap();
         let (body, _) = rest.split_once("\n}\n").unwrap();
         (found[1].to_owned(), declared.captures_iter(body).map(|tier| tier[1].to_owned()).collect())
     };

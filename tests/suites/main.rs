@@ -45,6 +45,7 @@ mod standalone;
 mod steps;
 mod successor;
 mod traffic;
+mod transit;
 mod unverified_hold;
 mod upgrade;
 mod writes;
@@ -110,7 +111,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("federation_loss", federation_turns::loss::suite()),
         ("federation_changes", federation_turns::changes::suite()),
         ("successor", successor::suite()),
-        ("transit", successor::transit::suite()),
+        ("transit", transit::suite()),
         ("successor_large", successor::large()),
         ("pool_rollouts", rollouts::on_a_pool()),
         ("production_waits", proof::with_production_waits()),

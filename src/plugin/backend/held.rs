@@ -69,7 +69,7 @@ mod tests {
         let at = "2026-01-02T03:00:00Z";
         let status = json!({
             "conditions": [{"type": "NodeLocalOutOfService", "status": "False", "reason": reason, "message": "why", "lastTransitionTime": at}],
-            "nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-2", "operation": "OutOfService", "phase": phase},
+            "nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-2", "operation": "OutOfService", "phase": phase, "garageNodeId": "02".repeat(32)},
         });
         let site = Site::new(cluster(&json!({OUT_OF_SERVICE: "fast/kn-2"}), &status), Vec::new());
         (site, MemberName::in_pool("fast", "kn-2").unwrap())

@@ -202,7 +202,9 @@ fn only_a_time_is_the_name_of_a_snapshot() {
 }
 
 fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
-    let status = json!({"nodeLocalService": service("kn-2", "OutOfService", phase)});
+    let mut status = crate::fixtures::status("NodeLocalOutOfService", "True");
+    status["conditions"][0]["reason"] = json!("SafeToService");
+    status["nodeLocalService"] = service("kn-2", "OutOfService", phase);
     let mut cluster = cluster(&json!({key::OUT_OF_SERVICE: "fast/kn-2"}), &status);
     cluster.metadata.uid = Some("uid".to_owned());
     let storage = cluster.spec.storage.as_mut().unwrap();

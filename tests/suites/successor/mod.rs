@@ -1,9 +1,8 @@
 //! Working disks are replaced by adding a successor first. Each test has a site of its own, with clients that go through its Service.
 
 mod faults;
-mod fixture;
+pub(crate) mod fixture;
 mod single_steps;
-pub(crate) mod transit;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,9 +18,9 @@ use serde_json::{Value, json};
 use self::fixture::{Fixture, REPLACED, SIZE, site};
 use crate::steps::{Result, WITHIN, eventually};
 
-const MEMBER: &str = "site-a-storage-0";
-const SUCCESSOR: &str = "site-a-storage-0-cycle";
-const REQUEST: &str = "replace-disk-request";
+pub(crate) const MEMBER: &str = "site-a-storage-0";
+pub(crate) const SUCCESSOR: &str = "site-a-storage-0-cycle";
+pub(crate) const REQUEST: &str = "replace-disk-request";
 
 pub(crate) fn suite() -> Suite {
     Suite::parallel(

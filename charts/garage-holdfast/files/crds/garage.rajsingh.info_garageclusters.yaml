@@ -1824,7 +1824,7 @@ spec:
                         type: string
                       nodeIds:
                         items:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         type: array
                       proofAfter:
@@ -1843,7 +1843,7 @@ spec:
                     items:
                       properties:
                         nodeId:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         since:
                           format: date-time
@@ -1862,7 +1862,7 @@ spec:
                     type: array
                   storageNodeIds:
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                 required:
@@ -7382,7 +7382,7 @@ spec:
                       nodeIds:
                         description: Their nodes, sorted.
                         items:
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         type: array
                       proofAfter:
@@ -7406,7 +7406,7 @@ spec:
                       properties:
                         nodeId:
                           description: The node's identity.
-                          pattern: '^[0-9a-f]{64}$'
+                          pattern: ^[0-9a-f]{64}$
                           type: string
                         since:
                           description: In `Tables`, since when its table sync has been idle. After that, when it had sent all references.
@@ -7428,7 +7428,7 @@ spec:
                   storageNodeIds:
                     description: The nodes with a storage role in that version, sorted.
                     items:
-                      pattern: '^[0-9a-f]{64}$'
+                      pattern: ^[0-9a-f]{64}$
                       type: string
                     type: array
                 required:

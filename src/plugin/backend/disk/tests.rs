@@ -38,7 +38,9 @@ machine node
 "#;
 
 fn site_in(phase: &str, pool: &Value) -> Site {
-    let status = json!({"nodeLocalService": service("kn-2", "OutOfService", phase)});
+    let mut status = crate::fixtures::status("NodeLocalOutOfService", "True");
+    status["conditions"][0]["reason"] = json!("SafeToService");
+    status["nodeLocalService"] = service("kn-2", "OutOfService", phase);
     let mut cluster = cluster(&json!({key::OUT_OF_SERVICE: "fast/kn-2"}), &status);
     cluster.metadata.uid = Some("uid".to_owned());
     let mut whole = json!({"name": "fast", "selector": {}, "capacity": "1Gi"});

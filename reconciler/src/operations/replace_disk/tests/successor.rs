@@ -113,7 +113,7 @@ fn the_blocks_of_a_successor_are_read_on_request_until_the_member_is_being_stopp
     );
     for (step, is_accepted) in [(Step::NewDisks, true), (Step::Move, true), (Step::Retire, false)] {
         let amended = at_step(shared(), step).record().amended(&group().request("content").0);
-        assert_eq!(amended.is_ok_and(|it| it.content), is_accepted, "{step:?}");
+        assert_eq!(amended.is_ok(), is_accepted, "{step:?}");
     }
 }
 

@@ -16,9 +16,9 @@ use holdfast_tests::test;
 use holdfast_tests::times::{let_pass, sleep};
 use serde_json::{Value, json};
 
-use super::fixture::{self, Fixture, SIZE};
-use super::{MEMBER, REQUEST, SUCCESSOR};
 use crate::steps::{Result, eventually};
+use crate::successor::fixture::{self, Fixture, SIZE};
+use crate::successor::{MEMBER, REQUEST, SUCCESSOR};
 
 const OBJECTS: u64 = 1500;
 /// Garage's `resync-tranquility` at which about one block crosses each second.
