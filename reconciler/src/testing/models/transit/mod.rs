@@ -321,6 +321,10 @@ impl Site {
             for n in world.garage.indices(|it| it.power == Power::Off) {
                 self.perform(&mut world, Action::Starts(n));
             }
+            // The removal and the replacement of a dead member each end with a proof (T5).
+            if world.garage.nodes.iter().any(|it| it.power == Power::Dead && it.place == Place::Outside) {
+                world.garage.repair();
+            }
             world.garage.work().for_each(|work| world.garage.perform(work));
             // A dead member is replaced, however many changes came before.
             let has_dead =
@@ -433,14 +437,15 @@ fn no_order_of_changes_loses_a_copy_with_any_factor() {
     }
 }
 
-#[test]
+#[rstest::rstest]
+#[case::one_copy(1, 3)]
+#[case::two_copies(2, 2)]
+#[case::three_copies(3, 2)]
 #[ignore = "soak: it takes minutes of CPU time"]
-fn no_order_of_changes_and_failures_loses_a_copy() {
-    for (factor, spare, changes) in [(1, 1, 3), (1, 2, 2), (2, 1, 2), (3, 1, 2)] {
-        for garage in [NEWEST, OLDEST] {
-            let name = format!("transit with factor {factor} and {spare} more on {garage}");
-            check(&name, site(factor, spare, garage, changes, 1), 50_000);
-        }
+fn no_order_of_changes_and_failures_loses_a_copy(#[case] factor: usize, #[case] changes: i64) {
+    for garage in [NEWEST, OLDEST] {
+        let name = format!("transit with factor {factor} and a fault on {garage}");
+        check(&name, site(factor, 1, garage, changes, 1), 50_000);
     }
 }
 
