@@ -5,17 +5,18 @@ use std::time::Duration;
 use kube::ResourceExt as _;
 
 use super::names::{
-    ACCEPT_DRIFT, ADOPT, CLEANUP_DONE, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, NEW_KEY, RECREATE_MISSING,
-    REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION,
+    ACCEPT_DRIFT, ADOPT, CLEANUP_DONE, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, DESTROY_ON_DELETE, NEW_KEY,
+    RECREATE_MISSING, REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION,
 };
-use super::{BucketTarget, GarageBucket, GarageKey, Object, SecretTemplate, set};
+use super::{BucketDeletionPolicy, BucketTarget, GarageBucket, GarageKey, Object, SecretTemplate, set};
 use crate::ids::Quoted;
 use crate::names::PREFIX;
 use crate::reports::conditions::{AccessReason, ConditionType};
 use crate::text::units::DurationText;
 
 const OF_A_BUCKET: [&str; 4] = [ACCEPT_DRIFT, CLEANUP_UPLOADS, CLEANUP_OLDER_THAN, CLEANUP_DONE];
-const OF_A_KEY: [&str; 5] = [ACCEPT_DRIFT, NEW_KEY, REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION];
+const OF_A_KEY: [&str; 6] =
+    [ACCEPT_DRIFT, DESTROY_ON_DELETE, NEW_KEY, REPLACEMENT_NONCE, RESOLVED_IMPORT, USED_REVISION];
 
 /// The part of an object that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +58,9 @@ impl Found {
                 key if !known.contains(&key) => {
                     " on an object of this kind; check its spelling, or remove it".to_owned()
                 }
-                ACCEPT_DRIFT | NEW_KEY if !["true", "false"].contains(&value.as_str()) => {
+                ACCEPT_DRIFT | DESTROY_ON_DELETE | NEW_KEY
+                    if !["true", "false"].contains(&value.as_str()) =>
+                {
                     format!(" with the value {}; set it to \"true\"", Quoted(value))
                 }
                 _ => continue,
@@ -89,6 +92,11 @@ impl Found {
     fn key(&mut self, key: &GarageKey, old: Option<&GarageKey>) {
         self.annotations(key, &OF_A_KEY);
         let spec = &key.spec;
+        if spec.deletion_policy == BucketDeletionPolicy::Retain
+            && key.annotations().get(DESTROY_ON_DELETE).is_some_and(|value| value == "true")
+        {
+            self.annotation(DESTROY_ON_DELETE, " with spec.deletionPolicy: Retain; set that to Delete");
+        }
         if let Some(import) = &spec.import_key {
             self.field(
                 import.secret_ref.is_none() && import.entries() != ["access-key-id", "secret-access-key"],

@@ -41,7 +41,7 @@ pub struct GarageKeySpec {
     pub import_key: Option<ImportKey>,
     /// The name and the contents of the generated Secret.
     pub secret_template: Option<SecretTemplate>,
-    /// What deleting the object does. `Delete` deletes the key for good. `Retain` leaves the key in Garage, and its Secret.
+    /// What deleting the object does. `Delete` stops the key, and destroys it unless the object is applied again within seven days. `Retain` leaves the key in Garage, and its Secret.
     #[serde(default)]
     pub deletion_policy: BucketDeletionPolicy,
     /// The GarageKey whose credentials this one takes over when that one is deleted. Another namespace must consent with `handOver` in a GarageReferenceGrant.

@@ -352,6 +352,8 @@ fn a_request_without_an_effect_is_named() {
         (Some(existing(json!({}))), existing(json!({"renamedFrom": {"name": "old"}})), "already has a key"),
         (Some(existing(json!({}))), on_key(json!({"new-key": "true"})), "rotation.revision"),
         (Some(key("a", json!({}))), on_key(json!({"new-key": "true"})), ""),
+        (None, on_key(json!({"destroy-on-delete": "true"})), ""),
+        (None, on_key(json!({"destroy-on-delete": "yes"})), "with the value"),
     ] {
         let found: Vec<String> = new.ignored(old.as_ref()).into_iter().map(|one| one.message).collect();
         assert!(

@@ -13,6 +13,8 @@ pub const ADOPT: &str = "garage.rajsingh.info/adopt-";
 pub const RECREATE_MISSING: &str = "garage.rajsingh.info/recreate-missing";
 /// Annotation: `true` creates a key although Garage has an unmanaged one of the same name.
 pub const NEW_KEY: &str = "garage.rajsingh.info/new-key";
+/// Annotation: `true` destroys a key as soon as its object is deleted.
+pub const DESTROY_ON_DELETE: &str = "garage.rajsingh.info/destroy-on-delete";
 /// Annotation: removes the incomplete uploads of a bucket once.
 pub const CLEANUP_UPLOADS: &str = "garage.rajsingh.info/cleanup-mpu";
 /// Annotation: the minimum age of those uploads.

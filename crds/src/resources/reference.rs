@@ -106,6 +106,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageKey. Creates a key in place of one that the object would otherwise ask about. The operator removes it when it has created that key.",
     ),
     (
+        buckets::DESTROY_ON_DELETE,
+        "`true`",
+        "GarageKey. Deleting the object destroys its key at once and for good, instead of keeping it for seven days. No renamed object gets it.",
+    ),
+    (
         buckets::CLEANUP_UPLOADS,
         "any value",
         "GarageBucket. Removes incomplete multipart uploads once, when every member is up and has caught up. The operator then removes the annotation. If Flux, Argo CD or Helm applies it, it stays, and each new value requests one cleanup.",

@@ -160,8 +160,29 @@ pub(crate) fn check_deletion(key: &GarageKey, ledger: &Ledger, directory: &Direc
         format!("To leave it to that one, delete its record, the Secret {record}")
     };
     let cluster = key.cluster();
+    let steps = format!("{instead}. To delete it for both");
     key.ids().try_for_each(|id| {
-        check_unshared(key, id, &instead, unseen(&cluster, id, ledger, directory).next(), directory)
+        check_unshared(key, id, &steps, unseen(&cluster, id, ledger, directory).next(), directory)
+    })
+}
+
+/// Whether another GarageCluster may use a key. Its operator would undo an expiry, so a confirmed deletion destroys the key at once.
+pub(crate) fn is_shared(key: &GarageKey, ledger: &Ledger, directory: &Directory) -> bool {
+    key.ids().any(|id| unseen(&key.cluster(), id, ledger, directory).next().is_some())
+}
+
+/// The same check for a key whose grant for the cluster is withdrawn (B35).
+pub(crate) fn check_withdrawal(
+    key: &GarageKey,
+    ledger: &Ledger,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    let (cluster, steps) = (
+        key.cluster(),
+        "Its grant is withdrawn only here. To stop it for both, withdraw the other grant too, and then",
+    );
+    key.ids().try_for_each(|id| {
+        check_unshared(key, id, steps, unseen(&cluster, id, ledger, directory).next(), directory)
     })
 }
 
@@ -190,26 +211,26 @@ pub(crate) fn check_retirement(
     ledger: &Ledger,
     directory: &Directory,
 ) -> Result<(), Failure> {
-    let (cluster, instead) =
-        (key.cluster(), "The Secret already has the new credentials. Rotate that GarageKey too");
+    let (cluster, steps) = (
+        key.cluster(),
+        "The Secret already has the new credentials. Rotate that GarageKey too. To delete it for both",
+    );
     // B33: two sites that have both rotated the key would wait for each other.
     let user = unseen(&cluster, id, ledger, directory).find(|it| it.site.is_none() || it.id == id);
-    check_unshared(key, id, instead, user, directory)
+    check_unshared(key, id, steps, user, directory)
 }
 
 fn check_unshared(
     key: &GarageKey,
     id: &str,
-    instead: &str,
+    steps: &str,
     other: Option<&Elsewhere>,
     directory: &Directory,
 ) -> Result<(), Failure> {
     let Some(other) = other.filter(|_| !is_confirmed(key, id, directory)) else {
         return Ok(());
     };
-    let question = format!(
-        "key {id} still works, because Garage's ledger also gives it to {}. {instead}. To delete it for both",
-        other.title()
-    );
+    let question =
+        format!("key {id} still works, because Garage's ledger also gives it to {}. {steps}", other.title());
     Err(Failure { reason: AccessReason::KeyShared, ..ask(key, id, &question) })
 }

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use kube::core::ObjectMeta;
 
 use super::directory::{Directory, Indexed, Link};
+use super::record::Record;
 use super::{Failure, Listing, import, is_for_cosi, with_alias};
 
 /// How long a deleted object waits for a successor. Some tools prune before they apply.
@@ -25,9 +26,6 @@ pub(crate) const MOVE: Duration = Duration::from_secs(300);
 
 /// How long the watch gets for the events that follow a deletion. A successor is known only through it.
 const CATCH_UP: Duration = Duration::from_secs(2);
-/// How long a key that was deleted without an operator is kept after it has stopped working. Its successor was refused while the
-/// webhooks were down, and a GitOps tool tries again within this time.
-const RETRIED: Duration = Duration::from_secs(180);
 
 /// How the operator has learned that an object is being deleted.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,13 +34,6 @@ pub(crate) struct Sighting {
     pub age: Duration,
     /// The deletion began while no operator was watching.
     pub is_missed: bool,
-}
-
-impl Sighting {
-    /// How much longer a key that no longer works is kept for a successor.
-    pub(crate) fn reprieve(self) -> Option<Duration> {
-        RETRIED.checked_sub(self.age).filter(|_| self.is_missed)
-    }
 }
 
 /// What is left of the grace period of a deleted object.
@@ -148,14 +139,23 @@ pub(crate) enum Origin {
     Unknown,
 }
 
-/// Whether a new GarageKey asks for the key of `previous`. `is_deleted` says that the deletion of that key has begun.
-fn asks_for(key: &GarageKey, origin: &Origin, previous: &GarageKey, is_deleted: bool) -> bool {
-    let (own, other) = (Name::of(key), Name::of(previous));
+/// The record that `previous` has left, if it was deleted with `deletionPolicy: Delete`.
+fn deletion<'a>(previous: &GarageKey, directory: &'a Directory) -> Option<&'a Record<GarageKey>> {
+    let record = directory.record::<GarageKey>(&previous.cluster(), previous.id()?)?;
+    (record.is_deleted && record.object.metadata.uid == previous.metadata.uid).then_some(record)
+}
+
+/// Whether a new GarageKey asks for the key of `previous`.
+fn asks_for(key: &GarageKey, origin: &Origin, previous: &GarageKey, directory: &Directory) -> bool {
+    let (own, other, deletion) = (Name::of(key), Name::of(previous), deletion(previous, directory));
     let Some(id) = previous.id().filter(|_| key.cluster() == previous.cluster()) else { return false };
+    if deletion.is_some_and(|record| record.is_condemned) {
+        return false;
+    }
     let is_implied = match origin {
-        // Deleting a GarageKey and applying it again replaces its credentials.
-        Origin::Derived if own == other => !is_deleted,
-        Origin::Derived => has_same_secret(key, previous) || is_reverted(key, previous),
+        // A later namespace of the same name gets new credentials (B34).
+        Origin::Derived if deletion.is_some_and(|record| record.is_former(directory)) => false,
+        Origin::Derived => own == other || has_same_secret(key, previous) || is_reverted(key, previous),
         Origin::Imported(imported) => id == imported || id == import::mask(imported),
         Origin::Unknown => {
             (own.namespace == other.namespace || own.name == other.name) && has_same_source(key, previous)
@@ -257,8 +257,7 @@ pub(crate) fn key_predecessor(
         // A name can have several records. A key whose deletion waits for an heir comes first, and then the newest.
         let created = Reverse(other.status.as_ref().and_then(|status| status.created_at));
         let rank = (!is_named, !has_consented, is_gone, !is_deleted, created);
-        (asks_for(key, origin, other, is_deleted) && (has_consented || needs_consent))
-            .then_some((rank, other))
+        (asks_for(key, origin, other, directory) && (has_consented || needs_consent)).then_some((rank, other))
     });
     let ((_, lacks_consent, is_gone, ..), other) = found.min_by_key(|(rank, _)| *rank)?;
     Some(Predecessor { key: other.clone(), is_gone, has_consented: !lacks_consent })
@@ -294,7 +293,7 @@ pub(crate) fn possible_heirs(key: &GarageKey, directory: &Directory) -> Vec<Gara
 pub(crate) enum Heir {
     /// It may take the key over, so the key keeps working.
     Accepted(Box<GarageKey>),
-    /// It has no consent, or it is unclear which key it means. The key stops working, but is kept, because Garage never accepts a deleted ID again.
+    /// It has no consent, or it is unclear which key it means. The key stops working, and is kept even after its seven days.
     Refused(Box<GarageKey>),
 }
 
@@ -304,9 +303,15 @@ pub(crate) fn heir(
     directory: &Directory,
 ) -> Option<Heir> {
     let mut refused = None;
+    // Another tenant must not keep the key working while it waits for a confirmation (B24).
+    let is_former = deletion(key, directory).is_some_and(|record| record.is_former(directory));
     for (other, origin) in candidates {
-        let asks = asks_for(other, origin, key, true);
-        if asks && directory.scope(other).is_some() && directory.may_take_over(other, &Name::of(key)) {
+        let asks = asks_for(other, origin, key, directory);
+        if asks
+            && !is_former
+            && directory.scope(other).is_some()
+            && directory.may_take_over(other, &Name::of(key))
+        {
             return Some(Heir::Accepted(other.clone().into()));
         }
         refused = refused.or((asks || may_ask_for(other, origin, key, directory)).then_some(other));

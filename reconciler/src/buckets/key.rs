@@ -18,9 +18,18 @@ use super::permissions::{Declared, Pair, may_keep, revoke_first};
 use super::{Change, Failure, Listing, SHOWN, rotation, union};
 use crate::garage::buckets::{Call, KeyInfo};
 
-/// The expiry of a key that is being deleted. One call sets it, however many buckets the key has, and a handover can undo it.
+/// The expiry of a deleted key (B34). One call sets it, however many buckets the key has, and its next plan undoes it.
 pub(crate) fn suspended() -> Time {
     Time::new(Timestamp::UNIX_EPOCH).plus_seconds(1)
+}
+
+/// The expiry of a key without its grant (B35). It differs, because the ledger still leads to such a key after a rebuild (B19).
+pub(crate) fn withdrawn() -> Time {
+    suspended().plus_seconds(1)
+}
+
+pub(crate) fn is_stopped(info: &KeyInfo) -> bool {
+    info.expiration.is_some_and(|end| end == suspended() || end == withdrawn())
 }
 
 /// Whether Garage accepts requests with this key.
@@ -157,6 +166,23 @@ fn suspected(key: &GarageKey, info: &KeyInfo, directory: &Directory) -> Vec<Stri
     unowned.take(SHOWN).map(|bucket| bucket.id.clone()).collect()
 }
 
+/// The call that gives a key its name, its expiry and its permission to create buckets, if one of them differs.
+fn update(key: &GarageKey, info: &KeyInfo) -> Option<Call> {
+    let stored = key.status.as_ref().and_then(|status| status.expires_at);
+    let current = if is_stopped(info) { stored } else { info.expiration };
+    // The credentials that a rotation is about to replace may have leaked (B34).
+    let expires = if is_stopped(info) && rotation::is_requested(key) {
+        info.expiration
+    } else {
+        key.spec.expires_at.or(current.filter(|_| !key.spec.never_expires))
+    };
+    let (name, create_bucket) =
+        (key.display_name(), key.spec.permissions.unwrap_or(info.permissions).create_bucket);
+    ((name, expires, create_bucket) != (&info.name, info.expiration, info.permissions.create_bucket)).then(
+        || Call::UpdateKey { key: info.access_key_id.clone(), name: name.to_owned(), expires, create_bucket },
+    )
+}
+
 pub(crate) fn plan(
     key: &GarageKey,
     info: &KeyInfo,
@@ -219,21 +245,12 @@ pub(crate) fn plan(
         }
     }
 
-    let current = if info.expiration == Some(suspended()) { stored.expires_at } else { info.expiration };
-    let expires = key.spec.expires_at.or(current.filter(|_| !key.spec.never_expires));
-    let create_bucket = key.spec.permissions.unwrap_or(info.permissions).create_bucket;
-    if (key.display_name(), expires, create_bucket)
-        != (&info.name, info.expiration, info.permissions.create_bucket)
-    {
-        let call = Call::UpdateKey {
-            key: key_id.clone(),
-            name: key.display_name().to_owned(),
-            expires,
-            create_bucket,
-        };
-        changes.push(Change { call, is_drift: is_settled });
-    }
+    let update = update(key, info).map(|call| Change { call, is_drift: is_settled && !is_stopped(info) });
+    // A stopped key works again only after its revocations.
+    let (early, late) = if is_stopped(info) { (None, update) } else { (update, None) };
+    changes.extend(early);
     revoke_first(&mut changes);
+    changes.extend(late);
     let resolutions =
         entries::resolutions(&entries, &stored.resolutions, |id| may_keep(key, id, directory, now));
     for status in [&mut before, &mut after] {
@@ -360,7 +377,7 @@ pub(crate) fn follow_revocations(
 /// Adds what Garage reports.
 pub(crate) fn observe(status: &mut GarageKeyStatus, info: &KeyInfo) {
     status.created_at = info.created;
-    if info.expiration != Some(suspended()) {
+    if !is_stopped(info) {
         status.expires_at = info.expiration;
     }
     status.permissions = Some(info.permissions);

@@ -16,6 +16,7 @@ pub(crate) mod loss;
 pub(crate) mod pace;
 mod permissions;
 pub(crate) mod record;
+pub(crate) mod retirement;
 pub(crate) mod rotation;
 pub(crate) mod secret;
 pub(crate) mod site;

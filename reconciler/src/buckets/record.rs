@@ -9,6 +9,7 @@ use holdfast_crds::buckets::{
 };
 use holdfast_crds::names::{FIELD_MANAGER, h32, label};
 use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::status::Time;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
@@ -24,15 +25,25 @@ use super::{condition, is_adopted};
 const ENTRY: &str = "record.json";
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools)] // They are stored, and earlier releases have written some of them.
 pub(crate) struct Record<K> {
     /// The parts of the object that decide on access. They contain no credentials.
     pub object: K,
     /// The object has shown that the credentials are its own (B12).
     #[serde(default, rename = "verified")]
     pub is_verified: bool,
-    /// The object was deleted with `deletionPolicy: Delete`. The key is deleted when no other object asks for it (B14).
+    /// The object was deleted with `deletionPolicy: Delete`. The key is retired unless another object takes over (B34).
     #[serde(default, rename = "deleted")]
     pub is_deleted: bool,
+    /// When the deleted key stopped working.
+    #[serde(default, rename = "stoppedAt", skip_serializing_if = "Option::is_none")]
+    pub stopped_at: Option<Time>,
+    /// The object was deleted while its GarageCluster was away.
+    #[serde(default, rename = "missed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_missed: bool,
+    /// The deleted object has asked that its key never comes back.
+    #[serde(default, rename = "destroy", skip_serializing_if = "std::ops::Not::not")]
+    pub is_condemned: bool,
     /// Unset in the namespace of the GarageCluster, and by earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenancy: Option<Tenancy>,
@@ -50,7 +61,12 @@ impl<K: Indexed> Record<K> {
         let since = adopted.max(self.object.moved_at()).map(Held::At);
         let (cluster, namespace) = (self.object.cluster_name(), Name::of(&self.object).namespace);
         let held = self.tenancy.as_ref().map(Held::By).or(since);
+        // A key that was deleted beside its GarageCluster is not part of a later rebuild (B34).
+        let is_left_behind = |then: &Tenancy| {
+            self.is_deleted && !self.is_missed && !directory.identities.has_namespace(&namespace, then)
+        };
         self.is_superseded
+            || self.tenancy.as_ref().is_some_and(is_left_behind)
             || held.is_some_and(|held| directory.identities.is_former(&cluster, &namespace, held))
     }
 
@@ -170,6 +186,9 @@ impl<K: Recorded> Record<K> {
             object: object.essentials(),
             is_verified,
             is_deleted: false,
+            stopped_at: None,
+            is_missed: false,
+            is_condemned: false,
             is_superseded: false,
             tenancy: directory.identities.tenancy(object),
         }

@@ -57,6 +57,11 @@ impl Identities {
         })
     }
 
+    /// Whether the namespace of this name is still the one that had a bucket or key.
+    pub(crate) fn has_namespace(&self, namespace: &str, then: &Tenancy) -> bool {
+        self.namespaces.get(namespace).is_some_and(|now| now.uid == then.namespace)
+    }
+
     /// Whether the namespace that had a bucket or key was deleted while its GarageCluster stayed.
     pub(crate) fn is_former(&self, cluster: &Name, namespace: &str, held: Held<'_>) -> bool {
         let Some(cluster) = self.clusters.get(cluster).filter(|_| cluster.namespace != namespace) else {
@@ -64,9 +69,7 @@ impl Identities {
         };
         let current = self.namespaces.get(namespace);
         match held {
-            Held::By(then) => {
-                then.cluster == cluster.uid && current.is_none_or(|now| now.uid != then.namespace)
-            }
+            Held::By(then) => then.cluster == cluster.uid && !self.has_namespace(namespace, then),
             Held::At(time) => time >= cluster.created && current.is_none_or(|now| time < now.created),
         }
     }

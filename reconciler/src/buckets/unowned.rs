@@ -23,7 +23,7 @@ pub(crate) struct Unowned {
 pub(crate) fn candidates(cluster: &Name, ledger: &Ledger, directory: &Directory) -> Vec<Unowned> {
     let unowned = |(id, owner): (&String, &Name)| {
         let record = directory.record::<GarageKey>(cluster, id);
-        // The record of a deleted key is reconciled until its key is gone or taken over.
+        // The record of a deleted key is reconciled until its key is destroyed or taken over.
         let is_managed = directory.linked::<GarageKey>(&Link::Id(id.clone())).next().is_some()
             || record.is_some_and(|record| record.is_deleted);
         let is_retained = record.is_some_and(|record| !record.is_former(directory));

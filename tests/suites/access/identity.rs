@@ -9,7 +9,7 @@ use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 
 use super::tenant::{Shared, accepted, handle, refused, secret, with};
-use crate::buckets::support::{BUCKET, CLUSTER, GRANT, KEY, Result, eventually, object, text, writer_of};
+use crate::buckets::support::{BUCKET, CLUSTER, KEY, Result, eventually, object, text, writer_of};
 
 const RPC_SECRET: [u8; 32] = [0xab; 32];
 
@@ -30,7 +30,9 @@ async fn leave(world: &Shared, name: &str) -> Result {
     world.delete(CLUSTER, name).await?;
     world.gone(CLUSTER, name).await?;
     let namespace = name.split_once('/').unwrap().0;
-    world.bed.kubectl(&["-n", namespace, "delete", "gk,secrets", "--all"]).await?;
+    for kind in ["gk", "secrets"] {
+        world.bed.kubectl(&["-n", namespace, "delete", kind, "--all"]).await?;
+    }
     Ok(())
 }
 
@@ -207,7 +209,6 @@ pub(crate) async fn a_new_namespace_inherits_nothing_from_an_earlier_one_of_its_
         (world.client_of("team/app", "backups").await?, world.get(BUCKET, "team/backups").await?);
     accepted(&former).await?;
     world.bed.kubectl(&["delete", "namespace", "team"]).await?;
-    world.delete(GRANT, "team").await?;
     let records = "kubectl -n objects get secrets -o 'custom-columns=N:.metadata.name,O:.metadata.annotations.garage\\.rajsingh\\.info/record-of' \
                    | awk '/team.(unrecorded|forgotten)/ { print $1 }' | xargs kubectl -n objects delete secret";
     world.bed.shell(records).await?;

@@ -139,7 +139,7 @@ pub(crate) async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps
         )
         .await?;
     world.wait_permissions("leaky", TOKEN, "r").await?;
-    world.delete(KEY, "leak/old").await?;
+    world.destroy("leak/old").await?;
     world.key_deleted(TOKEN).await?;
     world.gone(KEY, "leak/old").await?;
     // Garage logs the ID of each request, and the audit log has what this test wrote.
@@ -167,7 +167,7 @@ pub(crate) async fn a_label_does_not_defeat_the_withdrawal_of_a_grant(bed: Arc<B
     world.delete(GRANT, "exhibit").await?;
     refused(&store).await?;
     let id = text(&world.wait_message(KEY, "visitor/labelled", "B3").await?, "accessKeyId").to_owned();
-    world.delete(KEY, "visitor/labelled").await?;
+    world.destroy("visitor/labelled").await?;
     world.gone(KEY, "visitor/labelled").await?;
     world.key_deleted(&id).await
 }
@@ -218,14 +218,29 @@ pub(crate) async fn nothing_in_the_losing_namespace_prevents_a_revocation(bed: A
         accepted(store).await?;
     }
 
-    // Without any grant, only the namespace's own bucket is left.
-    world.delete(GRANT, "guest").await?;
+    // With a grant for the cluster alone, only the namespace's own bucket is left.
+    world.create(&[allow(json!([{"kind": "GarageCluster"}]))]).await?;
     let own = stores.pop().unwrap();
     for store in stores.iter().chain([&ungranted]) {
         refused(store).await?;
     }
     accepted(&own).await?;
-    world.event("abandoned", "Revoked").await.map(drop)
+    world.event("abandoned", "Revoked").await?;
+
+    // Without any grant, a key stops whether or not it has an object.
+    let kept = object(KEY, "guest/kept", with(writer_of("guest-book"), &json!({"deletionPolicy": "Retain"})));
+    world.settle(std::slice::from_ref(&kept)).await?;
+    let retained = world.client_of("guest/kept", "guest-book").await?;
+    accepted(&retained).await?;
+    world.delete(KEY, "guest/kept").await?;
+    world.gone(KEY, "guest/kept").await?;
+    world.delete(GRANT, "guest").await?;
+    refused(&own).await?;
+    refused(&retained).await?;
+    world.wait_message(KEY, "guest/own", "the operator stops this key").await?;
+    world.settle(&[allow(json!([{"kind": "GarageCluster"}])), kept]).await?;
+    accepted(&own).await?;
+    accepted(&retained).await
 }
 
 pub(crate) async fn an_import_does_not_revive_a_key_with_access_to_other_buckets(

@@ -4,6 +4,7 @@ mod identity;
 mod isolation;
 mod renames;
 mod requests;
+mod retirement;
 mod revocation;
 mod rotation;
 mod tenant;
@@ -36,6 +37,10 @@ use requests::{
     an_expired_key_is_not_ready_and_its_rotation_gives_one_that_works,
     the_copy_of_imported_credentials_stays_until_garage_accepts_the_next,
 };
+use retirement::{
+    a_later_namespace_does_not_get_a_deleted_key, a_pruned_key_stops_and_comes_back_unless_it_is_destroyed,
+    a_site_that_returns_finishes_the_revocations_that_it_missed,
+};
 use revocation::{
     a_bucket_and_its_key_take_six_calls, a_key_is_derived_from_the_rpc_secret_that_the_site_uses,
     a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted, a_revocation_goes_ahead_of_queued_work,
@@ -49,6 +54,9 @@ use rotation::{
 
 pub(crate) fn suite() -> Suite {
     let tests = vec![
+        test!(Ci, a_pruned_key_stops_and_comes_back_unless_it_is_destroyed),
+        test!(Ci, a_later_namespace_does_not_get_a_deleted_key),
+        test!(Ci, a_site_that_returns_finishes_the_revocations_that_it_missed),
         test!(Ci, a_key_is_renamed_without_a_failed_request),
         test!(Ci, a_bucket_is_renamed_without_a_failed_request),
         test!(Ci, a_bucket_and_its_key_move_to_another_namespace_without_a_failed_request),

@@ -100,6 +100,8 @@ pub(crate) async fn a_key_is_renamed_without_a_failed_request(bed: Arc<Bed>) -> 
     for store in stores {
         refused(&store).await?;
     }
+    world.gone(KEY, &name(&editor)).await?;
+    world.let_a_week_pass(&before["access-key-id"]).await?;
     world.key_deleted(&before["access-key-id"]).await
 }
 
@@ -267,8 +269,9 @@ pub(crate) async fn without_consent_nothing_moves_and_nothing_is_destroyed(bed: 
     accepted(&pen).await?;
     assert!(world.ready(KEY, "theirs/pen").await?["status"]["expiresAt"].is_null());
     world.gone(BUCKET, "mine/diary").await?;
-    // The consent is for one key. The other is deleted when nobody asks for it.
+    // The consent is for one key. The other is destroyed when its time is over and nobody asks for it.
     refused(&ink).await?;
+    world.let_a_week_pass(&credentials("ink").0).await?;
     world.delete(KEY, "theirs/ink").await?;
     world.key_deleted(&credentials("ink").0).await
 }

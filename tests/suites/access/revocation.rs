@@ -188,7 +188,7 @@ pub(crate) async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_dele
     let proxies = world.proxies()?;
     inject(&proxies, "DeleteKey", &Fault::Delay(Duration::from_secs(10)));
     inject(&proxies, "DenyBucketKey", &Fault::Status(503));
-    world.delete(KEY, "slow").await?;
+    world.destroy("slow").await?;
     refused(&store).await?;
     world.gone(KEY, "slow").await?;
     world.key_deleted(text(&key, "accessKeyId")).await
@@ -296,7 +296,7 @@ pub(crate) async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(
         world.create(&[object(BUCKET, "too-early", json!({}))]).await?;
         world.until(BUCKET, "too-early", |bucket| bucket["status"]["phase"] == "Pending").await?;
         world.create(&[by_alias(false)]).await?;
-        world.delete(KEY, "degraded").await?;
+        world.destroy("degraded").await?;
         world.wait_permissions("degraded", text(&aliased, "accessKeyId"), "r").await?;
         world.key_deleted(text(&deleted, "accessKeyId")).await?;
         world.gone(KEY, "degraded").await?;

@@ -117,8 +117,12 @@ pub(crate) async fn a_changed_import_is_reported_and_rotated_on_request(bed: Arc
     world.wait_message(KEY, "vault/app", "already uses").await?;
     let stores = [first.finish().await?, second.finish().await?];
     world.delete(KEY, "vault/app").await?;
-    for (store, seed) in stores.iter().zip(["first", "second"]) {
+    world.gone(KEY, "vault/app").await?;
+    for store in &stores {
         refused(store).await?;
+    }
+    world.let_a_week_pass(&credentials("second").0).await?;
+    for seed in ["first", "second"] {
         world.key_deleted(&credentials(seed).0).await?;
     }
     Ok(())

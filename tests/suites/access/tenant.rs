@@ -165,6 +165,21 @@ impl Shared {
         Ok(self.admin_get("ListKeys").await?.as_array().unwrap().iter().any(|key| key["id"] == id))
     }
 
+    /// Waits until a key is retired, and makes its record say that this was long ago.
+    pub(crate) async fn let_a_week_pass(&self, id: &str) -> Result {
+        let name = format!("garagekey-record-{}", holdfast_crds::names::h32(&format!("site-a\0{id}")));
+        let mut record = eventually("the retirement of a key", || async {
+            let record: Value = serde_json::from_str(&self.data(&name).await?["record.json"])?;
+            if record["stoppedAt"].is_string() { Ok(record) } else { Err(record.to_string().into()) }
+        })
+        .await?;
+        assert!(self.has_key(id).await?, "Garage would never accept the ID again");
+        record["stoppedAt"] = json!("2020-01-01T00:00:00Z");
+        let patch = json!({"stringData": {"record.json": record.to_string()}}).to_string();
+        self.bed.kubectl(&["-n", "objects", "patch", "secret", &name, "--patch", &patch]).await?;
+        Ok(())
+    }
+
     pub(crate) async fn key_deleted(&self, id: &str) -> Result {
         eventually("the deletion of a key", || async {
             if self.has_key(id).await? { Err("it exists".into()) } else { Ok(()) }

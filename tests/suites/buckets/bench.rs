@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use holdfast_crds::buckets::names::DESTROY_ON_DELETE;
 use holdfast_tests::bed::{Bed, wait};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
@@ -25,14 +26,15 @@ const WITHIN: Duration = Duration::from_secs(3000);
 pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed).await?;
     let idle: u64 = std::env::var(IDLE).map_or(Ok(300), |seconds| seconds.parse())?;
-    for size in std::env::var(SIZES)?.split(',') {
+    // Each round leaves one retired key in Garage.
+    for (round, size) in std::env::var(SIZES)?.split(',').enumerate() {
         let size: usize = size.parse()?;
         let everywhere = format!("all-{size}");
         world.apply(&[object(KEY, &everywhere, json!({"allBuckets": {"read": true}}))]).await?;
         world.ready(KEY, &everywhere).await?;
         println!("{size} buckets and {size} keys:");
         measure(&world, "create", create(&world, size, &everywhere)).await?;
-        assert_eq!(world.counts().await?, (size, size + 1));
+        assert_eq!(world.counts().await?, (size, size + round + 1));
 
         let before = world.metric(CALLS, "").await?;
         let_pass(Duration::from_secs(idle)).await;
@@ -52,7 +54,7 @@ pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestRes
         measure(&world, "revoke the allBuckets key", refusal).await?;
         measure(
             &world,
-            "then delete it",
+            "then delete its object",
             all(&world, KEY, "its deletion", |key| key.metadata.deletion_timestamp.is_none()),
         )
         .await?;
@@ -60,7 +62,7 @@ pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestRes
         measure(&world, "delete the rest", delete(&world)).await?;
         let removals = calls(&world).await?["DeleteAdminToken"] - before;
         assert!(removals <= 2 * size as u64 + 1, "{removals} calls removed the evidence");
-        assert_eq!(world.counts().await?, (0, 0));
+        assert_eq!(world.counts().await?, (0, round + 1));
     }
     Ok(())
 }
@@ -100,10 +102,9 @@ async fn all(world: &World, kind: &str, what: &str, holds: impl Fn(&DynamicObjec
 
 async fn create(world: &World, size: usize, everywhere: &str) -> Result {
     let objects = (0..size).map(|index| format!("bench-{size}-{index}")).flat_map(|name| {
-        [
-            (BUCKET, object(BUCKET, &name, json!({"quotas": {"maxSize": "1Gi"}}))),
-            (KEY, object(KEY, &name, writer_of(&name))),
-        ]
+        let mut key = object(KEY, &name, writer_of(&name));
+        key["metadata"]["annotations"] = json!({DESTROY_ON_DELETE: "true"});
+        [(BUCKET, object(BUCKET, &name, json!({"quotas": {"maxSize": "1Gi"}}))), (KEY, key)]
     });
     let creations: Vec<_> = objects
         .map(|(kind, object)| {

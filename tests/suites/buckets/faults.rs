@@ -130,7 +130,9 @@ pub(crate) async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(
         world.delete(kind, "brief").await?;
         world.gone(kind, "brief").await?;
     }
-    assert_eq!(world.counts().await?, (buckets + 1, keys + 1));
+    assert_eq!(world.counts().await?, (buckets + 1, keys + 2));
+    let listed = world.admin_get("ListKeys").await?;
+    assert!(listed.as_array().unwrap().iter().any(|key| key["name"] == "brief" && key["expired"] == true));
     Ok(())
 }
 
@@ -164,7 +166,7 @@ pub(crate) async fn a_bucket_with_content_is_never_emptied_and_its_deletion_back
     Ok(())
 }
 
-pub(crate) async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(
+pub(crate) async fn a_destroyed_key_is_revoked_first_and_comes_back_with_new_credentials(
     bed: Arc<Bed>,
 ) -> TestResult {
     let world = World::new(bed).await?;
@@ -172,7 +174,7 @@ pub(crate) async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_crede
     for proxy in &proxies {
         proxy.inject("DeleteKey", None, Fault::Hang);
     }
-    world.delete(KEY, "later").await?;
+    world.destroy("later").await?;
     world.wait_permissions("plain", text(&old, "accessKeyId"), "").await?;
     world.wait_message(KEY, "later", "(Garage: no answer in time)").await?;
     for proxy in &proxies {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bench::many_buckets_and_keys_are_measured;
 use faults::{
     a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off,
-    a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials,
+    a_destroyed_key_is_revoked_first_and_comes_back_with_new_credentials,
     failing_and_empty_members_cause_no_second_bucket_and_no_revocation,
     lost_responses_and_crashes_leave_no_duplicate_and_no_orphan,
 };
@@ -60,7 +60,7 @@ pub(crate) fn suite() -> Suite {
             test!(Ci, failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
             test!(Ci, lost_responses_and_crashes_leave_no_duplicate_and_no_orphan),
             test!(Ci, a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off),
-            test!(Ci, a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials),
+            test!(Ci, a_destroyed_key_is_revoked_first_and_comes_back_with_new_credentials),
             test!(Ci, no_secret_is_shown_and_every_bucket_permission_is_used),
         ],
     )

@@ -159,7 +159,7 @@ pub(crate) async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: A
     now.sort();
     assert_eq!(now, ledger);
 
-    world.delete(KEY, "shop/till").await?;
+    world.destroy("shop/till").await?;
     world.delete(BUCKET, "git/dumps").await?;
     eventually("the removal of both entries", || async {
         let left = entries(&world, "git").await?;
@@ -335,7 +335,7 @@ pub(crate) async fn another_garage_gets_other_keys_and_a_restored_one_reports_re
     world.patch(KEY, "again/rotated", json!({"spec": {"rotation": {"revision": 1}}})).await?;
     ids(&world, &keys[2..]).await?;
     other.copy("meta", "snapshot").await?;
-    world.delete(KEY, "again/deleted").await?;
+    world.destroy("again/deleted").await?;
     world.patch(KEY, "again/narrowed", json!({"spec": {"bucketPermissions": null}})).await?;
     world.patch(KEY, "again/rotated", json!({"spec": {"rotation": {"overlap": "0s"}}})).await?;
     world.gone(KEY, "again/deleted").await?;

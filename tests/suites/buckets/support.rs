@@ -138,6 +138,13 @@ impl World {
         Ok(())
     }
 
+    /// Deletes a GarageKey so that its key cannot come back.
+    pub(crate) async fn destroy(&self, name: &str) -> Result {
+        let annotations = json!({holdfast_crds::buckets::names::DESTROY_ON_DELETE: "true"});
+        self.patch(KEY, name, json!({"metadata": {"annotations": annotations}})).await?;
+        self.delete(KEY, name).await
+    }
+
     /// Makes the operator read the object from Garage now, instead of at its next periodic check.
     pub(crate) async fn poke(&self, kind: &str, name: &str) -> Result {
         self.patch(

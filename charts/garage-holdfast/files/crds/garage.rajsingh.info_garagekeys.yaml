@@ -135,7 +135,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               deletionPolicy:
                 default: Delete
-                description: What deleting the object does. `Delete` deletes the key for good. `Retain` leaves the key in Garage, and its Secret.
+                description: What deleting the object does. `Delete` stops the key, and destroys it unless the object is applied again within seven days. `Retain` leaves the key in Garage, and its Secret.
                 enum:
                 - Delete
                 - Retain

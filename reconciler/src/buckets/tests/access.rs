@@ -348,16 +348,6 @@ fn a_key_has_an_heir_only_if_a_new_object_asks_for_it() {
 }
 
 #[test]
-fn a_deleted_key_does_not_return_with_its_name_but_a_retained_one_does() {
-    let (old, new): (_, GarageKey) = (key_k("a/app", json!({})), placed("a/app", json!({}), Value::Null));
-    for is_deleted in [false, true] {
-        let world = World::tenants().recorded(&old, is_deleted);
-        assert_eq!(handover::key_predecessor(&new, &Origin::Derived, &world.0).is_none(), is_deleted);
-        assert_eq!(handover::may_adopt(&new, "K", &world.0), !is_deleted);
-    }
-}
-
-#[test]
 fn the_grace_period_is_bounded_and_counts_only_while_an_operator_watches() {
     let left = |clock: i64, age: u64, is_missed| {
         let sighting = handover::Sighting { age: Duration::from_secs(age), is_missed };
@@ -366,15 +356,12 @@ fn the_grace_period_is_bounded_and_counts_only_while_an_operator_watches() {
             sighting,
             Time::new(now()).plus_seconds(clock).timestamp(),
         );
-        [left, sighting.reprieve()].map(|left| left.map(|left| left.as_secs()))
+        left.map(|left| left.as_secs())
     };
-    assert_eq!([left(4, 4, false), left(10, 10, false)], [[Some(6), None], [None; 2]]);
-    assert_eq!([left(-3600, 0, false)[0], left(-3600, 10, false)[0]], [Some(10), None], "the clocks differ");
-    assert_eq!(left(3600, 0, false)[0], Some(2), "the watch is behind");
-    assert_eq!(
-        [left(3600, 1, true), left(3600, 30, true), left(3600, 181, true)],
-        [[Some(9), Some(179)], [None, Some(150)], [None; 2]]
-    );
+    assert_eq!([left(4, 4, false), left(10, 10, false)], [Some(6), None]);
+    assert_eq!([left(-3600, 0, false), left(-3600, 10, false)], [Some(10), None], "the clocks differ");
+    assert_eq!(left(3600, 0, false), Some(2), "the watch is behind");
+    assert_eq!([left(3600, 1, true), left(3600, 30, true)], [Some(9), None]);
 }
 
 #[test]

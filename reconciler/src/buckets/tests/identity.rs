@@ -12,7 +12,7 @@ use crate::buckets::tenancy::Identity;
 
 /// The GarageCluster and the namespace `a` have these UIDs, and were created at these seconds. An entry is written at the second of
 /// its position.
-fn having(mut world: World, site: (&str, i64), namespace: (&str, i64)) -> World {
+pub(super) fn having(mut world: World, site: (&str, i64), namespace: (&str, i64)) -> World {
     let identity = |(uid, second): (&str, i64)| {
         Identity::of(&from(json!({"uid": uid, "creationTimestamp": Timestamp::from_second(second).unwrap()})))
             .unwrap()

@@ -3,6 +3,7 @@
 mod access;
 mod identity;
 mod recovery;
+mod retirement;
 
 use std::sync::Arc;
 

@@ -1,13 +1,13 @@
-//! Deletes a key from Garage (B16). Its access ends with the first call.
+//! Stops and destroys keys in Garage (B16, B34). Their access ends with the first call.
 
 use holdfast_crds::buckets::{GarageBucket, GarageKey};
+use holdfast_crds::reports::status::Time;
 
 use super::connect::Connection;
 use super::session::Session;
-use super::{Kind, handover, ledger};
-use crate::buckets::adoption::check_deletion;
+use super::{Kind, ledger};
+use crate::buckets::adoption::{check_deletion, is_shared};
 use crate::buckets::evidence::Subject;
-use crate::buckets::handover::Heir;
 use crate::buckets::{Failure, key};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{Call, KeyBucket, Reply};
@@ -15,54 +15,58 @@ use crate::garage::buckets::{Call, KeyBucket, Reply};
 /// How many permissions are revoked one by one when Garage does not delete a key.
 const FEW: usize = 20;
 
-/// Fails if the ledger says that another GarageCluster may use the key (B23). A ledger that cannot be read delays no revocation (B16).
-pub(super) async fn check_unshared(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
+/// Fails if the ledger says that another GarageCluster may use the key, and returns whether its deletion is confirmed all the same (B23).
+/// A ledger that cannot be read delays no revocation (B16).
+pub(super) async fn check_unshared(session: &mut Session<'_>, key: &GarageKey) -> Result<bool, Failure> {
     let (shared, connection) = (session.shared, session.connect().await?);
-    let Ok((_, ledger)) = Box::pin(ledger::recent(session, &connection)).await else { return Ok(()) };
-    shared.decide(|directory| check_deletion(key, &ledger, directory))
+    let Ok((_, ledger)) = Box::pin(ledger::recent(session, &connection)).await else { return Ok(false) };
+    shared.decide(|directory| {
+        check_deletion(key, &ledger, directory).map(|()| is_shared(key, &ledger, directory))
+    })
 }
 
-/// Ends the access of a key, without deleting it.
-pub(super) async fn suspend(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
-    let connection = session.connect().await?;
-    for id in key.ids() {
-        match session.change(&connection, &Call::ExpireKey { key: id.to_owned(), at: key::suspended() }).await
+/// Ends the access of one ID, and returns its buckets; `None` if no member has it.
+async fn expire(
+    session: &mut Session<'_>,
+    connection: &Connection,
+    id: &str,
+    at: Time,
+) -> Result<Option<Vec<KeyBucket>>, Failure> {
+    match session.change(connection, &Call::ExpireKey { key: id.to_owned(), at }).await {
+        Ok(Reply::Key(info)) => Ok(Some(info.buckets)),
+        Ok(_) => Ok(Some(Vec::new())),
+        Err(refused)
+            if refused.kind == Some(StatusKind::NoSuchAccessKey)
+                && session.key(connection, id).await?.is_none() =>
         {
-            // The deletion confirms that.
-            Err(refused) if refused.kind == Some(StatusKind::NoSuchAccessKey) => {}
-            result => drop(result?),
+            Ok(None)
         }
+        Err(refused) => Err(refused.failure),
     }
-    Ok(())
 }
 
-/// Deletes every ID of a key, and its record. If another object asks for the key, it only lets it expire, and returns that object.
-pub(super) async fn finish(session: &mut Session<'_>, key: &GarageKey) -> Result<Option<Heir>, Failure> {
-    check_unshared(session, key).await?;
-    let (shared, connection) = (session.shared, session.connect().await?);
-    let (mut found, mut missing, mut unexpired) = (Vec::new(), Vec::new(), None);
+/// Gives every ID of a key this expiry in the past. Returns whether Garage has all of them.
+pub(super) async fn stop(session: &mut Session<'_>, key: &GarageKey, at: Time) -> Result<bool, Failure> {
+    let (connection, mut results) = (session.connect().await?, Vec::new());
     for id in key.ids() {
-        match session.change(&connection, &Call::ExpireKey { key: id.to_owned(), at: key::suspended() }).await
-        {
-            Ok(Reply::Key(info)) => found.push((id, info.buckets)),
-            Ok(_) => found.push((id, Vec::new())),
-            Err(refused)
-                if refused.kind == Some(StatusKind::NoSuchAccessKey)
-                    && session.key(&connection, id).await?.is_none() =>
-            {
-                missing.push(id);
-            }
-            // The deletion may succeed all the same.
-            Err(refused) => {
-                unexpired = Some(refused.failure);
+        results.push(expire(session, &connection, id, at).await);
+    }
+    results.into_iter().try_fold(true, |has_all, result| Ok(result?.is_some() && has_all))
+}
+
+/// Deletes every ID of a key for good, and its record.
+pub(super) async fn destroy(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
+    let (shared, connection) = (session.shared, session.connect().await?);
+    let (mut found, mut missing) = (Vec::new(), Vec::new());
+    for id in key.ids() {
+        match expire(session, &connection, id, key::suspended()).await {
+            Ok(Some(buckets)) => found.push((id, buckets)),
+            Ok(None) => missing.push(id),
+            Err(failure) => {
+                tracing::debug!(failure.message, "deleting a key that could not be stopped first");
                 found.push((id, Vec::new()));
             }
         }
-    }
-    if !found.is_empty()
-        && let Some(heir) = handover::heir(shared, key).await?
-    {
-        return unexpired.map_or(Ok(Some(heir)), Err);
     }
     for (id, buckets) in found {
         // A successor may have had its turn during a slow call.
@@ -81,11 +85,16 @@ pub(super) async fn finish(session: &mut Session<'_>, key: &GarageKey) -> Result
     let confirmed: Vec<_> =
         missing.into_iter().map(|id| session.confirm_missing(&connection, "key", id)).collect();
     confirmed.into_iter().collect::<Result<(), _>>()?;
+    forget(session, key).await
+}
+
+/// Removes the record of a key, and has its evidence removed.
+pub(super) async fn forget(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Failure> {
     for id in key.ids() {
         session.memory.obsolete.insert((Subject::Key, id.to_owned()));
-        shared.remove_record::<GarageKey>(&key.cluster(), id).await?;
+        session.shared.remove_record::<GarageKey>(&key.cluster(), id).await?;
     }
-    Ok(None)
+    Ok(())
 }
 
 /// Deletes one key that has these buckets.

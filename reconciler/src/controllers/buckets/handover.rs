@@ -11,7 +11,6 @@ use super::{Shared, adoption, credentials, loss, secret};
 use crate::buckets::Failure;
 use crate::buckets::adoption::Basis;
 use crate::buckets::handover::{self, Heir, Predecessor};
-use crate::buckets::record::Record;
 
 /// The new GarageKey that asks for this key, if there is one.
 pub(super) async fn heir(shared: &Shared, key: &GarageKey) -> Result<Option<Heir>, Failure> {
@@ -23,11 +22,9 @@ pub(super) async fn heir(shared: &Shared, key: &GarageKey) -> Result<Option<Heir
     Ok(shared.decide(|directory| handover::heir(key, &candidates, directory)))
 }
 
-/// Leaves the key of a deleted GarageKey for an heir.
-pub(super) async fn leave(run: &mut KeyRun<'_>, heir: &Heir) -> Result<(), Failure> {
+/// Leaves the key of a deleted GarageKey, which has its record, for an heir.
+pub(super) async fn leave(run: &KeyRun<'_>, heir: &Heir) -> Result<(), Failure> {
     let (own, id) = (Name::of(&run.object), run.object.id().unwrap_or_default().to_owned());
-    let record = run.shared.decide(|directory| Record::of(&run.object, directory));
-    run.shared.write_record(&Record { is_deleted: true, ..record }).await?;
     match heir {
         Heir::Accepted(heir) => {
             let name = Name::of(&**heir);

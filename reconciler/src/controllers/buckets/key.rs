@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT, USED_REVISION};
 use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, Problem, ToKind, check_key};
 use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
+use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -18,7 +19,7 @@ use crate::buckets::evidence::{Evidence, Subject, Unstored};
 use crate::buckets::handover::{Heir, check_renamed};
 use crate::buckets::pace::{self, Need};
 use crate::buckets::rotation::{is_due, is_preparing, used_revision};
-use crate::buckets::{Failure, Listing, ignored, key, record};
+use crate::buckets::{Failure, Listing, ignored, key, record, retirement};
 use crate::garage::buckets::{Call, KeyInfo};
 
 impl Managed for GarageKey {
@@ -63,8 +64,12 @@ impl Managed for GarageKey {
         if let Some(problem) = check_key(&run.object).into_iter().next() {
             return Err(problem.into());
         }
-        shared.decide(|directory| {
+        let granted = shared.decide(|directory| {
             directory.check_grant(&run.object, ToKind::GarageCluster, &run.object.cluster())
+        });
+        // Its record stops the key (B35).
+        granted.map_err(|problem| {
+            Failure::new(format!("Without its grant, the operator stops this key. {problem}"))
         })?;
         let connection = run.begin().await?;
         let Some(mut info) = find_or_create(run, &connection).await? else {
@@ -118,12 +123,7 @@ impl Managed for GarageKey {
         if is_complete {
             run.manage(plan.after);
         }
-        let info = run
-            .session
-            .key(&connection, &info.access_key_id)
-            .await?
-            .ok_or_else(|| Failure::waiting("the key was just deleted"))?;
-        observe(run, &connection, &info, plan.denied.as_ref()).await;
+        let info = observe(run, &connection, &info, plan.denied.as_ref()).await?;
 
         if is_prepared || !is_preparing(&run.status) {
             secret::publish(run, &connection, &info).await?;
@@ -163,53 +163,94 @@ impl Managed for GarageKey {
         if is_shared(run).await? {
             return Ok(None);
         }
-        let mut heir = handover::heir(run.shared, &run.object).await?;
-        if !matches!(heir, Some(Heir::Accepted(_))) {
+        let mut heir = None;
+        if !retirement::is_condemned(&run.object) {
+            heir = handover::heir(run.shared, &run.object).await?;
+            if let Some(accepted @ Heir::Accepted(_)) = &heir {
+                let record = run.shared.decide(|directory| retirement::record(&run.object, directory));
+                run.shared.write_record(&record).await?;
+                return handover::leave(run, accepted).await.map(|()| None);
+            }
             if let Some(left) = run.grace() {
                 return Ok(Some(left));
             }
-            // The status below says that the key no longer works.
-            deletion::check_unshared(&mut run.session, &run.object).await?;
-            if let Some(left) = run.sighting().reprieve() {
-                deletion::suspend(&mut run.session, &run.object).await?;
-                run.deleting("The key no longer works. It was deleted while the operator was down, so it is kept for 3 minutes for an object that takes over");
-                return Ok(Some(left));
-            }
-            if pace::extra_timeout(true, run.session.size, 0) > pace::SLOW {
-                run.deleting(
-                    "The key no longer works. Garage needs minutes to delete a key with many buckets",
-                );
-                run.store().await?;
-            }
-            heir = deletion::finish(&mut run.session, &run.object).await?;
-            let id = run.object.id().unwrap_or_default().to_owned();
-            adoption::spend_confirmation(run, &id).await;
         }
-        match heir {
-            Some(heir) => handover::leave(run, &heir).await?,
-            // A replacement of a missing key may have been interrupted.
-            None if run.session.memory.missing.contains_key(run.object.id().unwrap_or_default()) => {
-                clean_up_unrecorded(run).await?;
-            }
-            None => {}
+        let key = run.object.clone();
+        let is_missing = retire(run, &key).await?;
+        if let Some(refused) = &heir {
+            handover::leave(run, refused).await?;
+        }
+        // A replacement of a missing key may have been interrupted.
+        if is_missing {
+            clean_up_unrecorded(run).await?;
         }
         Ok(None)
     }
+
+    async fn postpone(run: &mut Run<'_, Self>) -> Result<bool, Failure> {
+        let record = run.shared.decide(|directory| retirement::missed(&run.object, directory));
+        let Some(record) = record else { return Ok(false) };
+        if is_shared(run).await? {
+            return Ok(false);
+        }
+        match run.shared.write_record(&record).await {
+            Err(failure) if failure.is_namespace_gone => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
 }
 
-/// Puts what Garage reports into the status, with the conditions that do not affect `Ready`.
-async fn observe(run: &mut KeyRun<'_>, connection: &Connection, info: &KeyInfo, denied: Option<&Problem>) {
+/// Stops the key of a deleted object and leaves its record, or destroys it (B34). Returns whether Garage lacked one of its IDs.
+async fn retire(run: &mut KeyRun<'_>, key: &GarageKey) -> Result<bool, Failure> {
+    let id = key.id().unwrap_or_default();
+    if deletion::check_unshared(&mut run.session, key).await? || retirement::is_condemned(key) {
+        if pace::extra_timeout(true, run.session.size, 0) > pace::SLOW {
+            run.deleting("The key no longer works. Garage needs minutes to delete a key with many buckets");
+            run.store().await?;
+        }
+        deletion::destroy(&mut run.session, key).await?;
+        adoption::spend_confirmation(run, id).await;
+        return Ok(run.session.memory.missing.contains_key(id));
+    }
+    let has_all = deletion::stop(&mut run.session, key, key::suspended()).await?;
+    let now = Time::new(Timestamp::now());
+    let record = run
+        .shared
+        .decide(|directory| retirement::stopped(&retirement::record(key, directory), directory, now));
+    run.shared.write_record(&record).await?;
+    run.event(false, "Retired", &retirement::notice(key, now)).await;
+    Ok(!has_all)
+}
+
+/// Reads the key after its changes, and puts that into the status, with the conditions that do not affect `Ready`.
+async fn observe(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    before: &KeyInfo,
+    denied: Option<&Problem>,
+) -> Result<KeyInfo, Failure> {
+    let id = &before.access_key_id;
+    let info =
+        run.session.key(connection, id).await?.ok_or_else(|| Failure::waiting("the key was just deleted"))?;
+    if key::is_stopped(before) && key::is_accepted(&info, Timestamp::now()) {
+        let note = format!(
+            "Key {id} was stopped, and works again with the same credentials. If they have leaked, raise spec.rotation.revision, with \
+             spec.rotation.overlap: 0s"
+        );
+        run.event(true, "Restored", &note).await;
+    }
     let (returned, ignored) = run.shared.decide(|directory| {
         (
-            key::follow_revocations(&run.object, &mut run.status, info, directory),
+            key::follow_revocations(&run.object, &mut run.status, &info, directory),
             ignored::of_key(&run.object, &connection.addresses, directory, Timestamp::now()),
         )
     });
-    key::observe(&mut run.status, info);
+    key::observe(&mut run.status, &info);
     let denied = denied
         .map(|problem| Condition::no(PermissionsReason::BucketScopeDenied, problem.to_string()).written());
     run.announce(ConditionType::PermissionsConfigured, denied.or(returned), true).await;
     run.announce(ConditionType::RequestIgnored, ignored, true).await;
+    Ok(info)
 }
 
 /// Reports a key that Garage refuses, and returns whether it does (B18).
@@ -299,8 +340,12 @@ async fn clean_up_unrecorded(run: &mut KeyRun<'_>) -> Result<(), Failure> {
                 || crate::buckets::import::check_existing(&run.object, &info, directory).is_ok())
     });
     if is_own {
-        deletion::delete(&mut run.session, &connection, id, &info.buckets).await?;
-        run.event(false, "Deleted", &format!("Deleted key {id}")).await;
+        let mut status = run.status.clone();
+        Evidence::confirmed(&run.object, id).restore(&run.object, &mut status, Timestamp::now());
+        key::observe(&mut status, &info);
+        run.manage(status);
+        let key = GarageKey { status: Some(run.status.clone()), ..run.object.clone() };
+        retire(run, &key).await?;
     }
     Ok(())
 }

@@ -23,6 +23,7 @@ mod object;
 mod queue;
 mod records;
 mod recovery;
+mod retirement;
 mod revocation;
 mod rotation;
 mod running;

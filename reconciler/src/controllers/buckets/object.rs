@@ -65,6 +65,10 @@ pub(super) trait Managed: Cataloged + Recorded {
     fn retain(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
     /// Removes from Garage what the object owns, or hands it over. May return a time for which it has to wait first.
     fn clean_up(run: &mut Run<'_, Self>) -> impl Future<Output = Result<Option<Duration>, Failure>> + Send;
+    /// Leaves that for the return of its GarageCluster, and returns whether it has.
+    fn postpone(_: &mut Run<'_, Self>) -> impl Future<Output = Result<bool, Failure>> + Send {
+        std::future::ready(Ok(false))
+    }
 }
 
 /// One reconcile.
@@ -287,7 +291,12 @@ impl<K: Managed> Run<'_, K> {
         } else if let Some(why) =
             leaving(self.shared, self.object.meta(), &self.object.cluster_name()).await?
         {
-            note = stays(&format!(", because {why}"));
+            let until = if K::postpone(self).await? {
+                ". It stops working if that GarageCluster returns"
+            } else {
+                ""
+            };
+            note = stays(&format!(", because {why}{until}"));
         } else if let Some(left) = K::clean_up(self).await? {
             self.again_within(left);
             return self.store().await;
@@ -330,6 +339,15 @@ impl<K: Managed> Run<'_, K> {
     /// Makes the record match the stored object, or removes one that it does not need (B15).
     pub(super) async fn sync_record(&mut self) -> Result<(), Failure> {
         if !self.is_adopted() || !self.shared.decide(|directory| directory.is_owner(&self.object)) {
+            return Ok(());
+        }
+        // Another finalizer may keep the object after it has left its last record.
+        let is_final = self.shared.decide(|directory| {
+            let record =
+                self.object.garage_id().and_then(|id| directory.record::<K>(&self.object.cluster_name(), id));
+            record.is_some_and(|record| record.is_deleted && record.object.uid() == self.object.uid())
+        });
+        if is_final {
             return Ok(());
         }
         let is_needed = self.object.needs_record();

@@ -6,24 +6,23 @@ use holdfast_crds::buckets::{GarageKey, Name};
 use holdfast_crds::reports::conditions::AccessReason;
 use jiff::Timestamp;
 
-use super::connect::leaving;
+use super::retirement::{self, WAITING};
 use super::session::Session;
-use super::{Kind, Shared, deletion, handover, ledger, lock};
+use super::{Kind, SETTLED_PER_OBJECT, Shared, ledger, lock};
 use crate::buckets::directory::Directory;
-use crate::buckets::handover::{Heir, MOVE};
+use crate::buckets::handover::MOVE;
 use crate::buckets::pace::{self, Need, Priority};
 use crate::buckets::record::Record;
+use crate::buckets::retirement::{Fate, fate};
 use crate::buckets::{Failure, key};
 
 const RETRY: Duration = Duration::from_secs(10);
-/// The poll interval for a key whose deletion waits, or whose access ends with a recent move.
-const WAITING: Duration = Duration::from_secs(60);
 
 /// What a record needs.
 struct Duty {
     record: Record<GarageKey>,
     revokes: bool,
-    deletes: bool,
+    fate: Option<Fate>,
     /// It may need a revocation when a recent move no longer counts.
     revokes_later: bool,
 }
@@ -31,40 +30,46 @@ struct Duty {
 fn duty(name: &Name, directory: &Directory, now: Timestamp) -> Option<Duty> {
     let record = directory.records::<GarageKey>().get(name)?;
     let (recorded, id) = (&record.object, record.object.id()?);
-    let owner = directory.owner::<GarageKey>(&recorded.cluster(), id);
+    // The record is reconciled again when its GarageCluster returns.
+    directory.identities.clusters.get(&recorded.cluster())?;
     let created = recorded.status.as_ref().and_then(|status| status.created_at);
-    let is_superseded = match owner {
+    let is_superseded = match directory.owner::<GarageKey>(&recorded.cluster(), id) {
         Some(owner) => owner.metadata.uid != recorded.metadata.uid,
         None => key::shared_with(recorded, id, created, directory).is_some(),
     };
-    (!is_superseded).then(|| Duty {
+    let revokes_at = |time| !is_superseded && key::may_exceed_grants(recorded, directory, time);
+    Some(Duty {
         record: record.clone(),
-        revokes: key::may_exceed_grants(recorded, directory, now),
-        deletes: record.is_deleted && owner.is_none(),
-        revokes_later: now
-            .checked_add(MOVE)
-            .is_ok_and(|later| key::may_exceed_grants(recorded, directory, later)),
+        revokes: revokes_at(now),
+        fate: fate(record, directory, now),
+        revokes_later: now.checked_add(MOVE).is_ok_and(revokes_at),
     })
+}
+
+/// When the key of a record is checked again. A restore of Garage's metadata can bring its access back.
+fn period(shared: &Shared) -> Duration {
+    let count = shared.decide(|directory| directory.records::<GarageKey>().len());
+    shared.period().max(SETTLED_PER_OBJECT.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)))
 }
 
 pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> {
     let current = || shared.decide(|directory| duty(name, directory, Timestamp::now()));
     let first = current()?;
-    if !first.revokes && !first.deletes {
-        return first.revokes_later.then_some(WAITING);
-    }
-    let mut session = Session::enter(shared, &first.record.object.cluster(), (Kind::Record, name), |_| {
-        Need::alone(Priority::Revocation)
-    })
-    .await;
+    let priority = match first.fate {
+        None if !first.revokes => return first.revokes_later.then_some(WAITING),
+        // The key has stopped working already.
+        Some(Fate::Retired(_) | Fate::Overdue | Fate::Shared) => Priority::Routine,
+        _ => Priority::Revocation,
+    };
+    let cluster = first.record.object.cluster();
+    let mut session = Session::enter(shared, &cluster, (Kind::Record, name), |_| Need::alone(priority)).await;
     let result = Box::pin(act(&mut session, &current()?)).await;
     if matches!(result, Ok(None)) {
         Box::pin(ledger::tidy(&mut session)).await;
     }
     let Err(failure) = result else {
         lock(&shared.attempts).remove(&(Kind::Record, name.clone()));
-        // A restore of Garage's metadata can bring the access back.
-        return result.unwrap_or_default().or_else(|| first.revokes.then(|| shared.period()));
+        return Some(result.unwrap_or_default().unwrap_or(Duration::MAX).min(period(shared)));
     };
     let failures = {
         let mut attempts = lock(&shared.attempts);
@@ -85,17 +90,17 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
 async fn act(session: &mut Session<'_>, duty: &Duty) -> Result<Option<Duration>, Failure> {
     let (shared, key) = (session.shared, &duty.record.object);
     session.size = pace::size(key);
-    if duty.revokes && !revoke(session, key).await? {
+    // A key that cannot be stopped still loses what no grant allows.
+    let next = match duty.fate {
+        Some(fate) => Box::pin(retirement::follow(session, &duty.record, fate)).await,
+        None => Ok(None),
+    };
+    let is_left =
+        shared.decide(|directory| directory.records::<GarageKey>().contains_key(&duty.record.name()));
+    if duty.revokes && is_left && !revoke(session, key).await? {
         return Ok(Some(Duration::ZERO));
     }
-    if !duty.deletes {
-        return Ok(None);
-    }
-    let is_awaited = matches!(handover::heir(shared, key).await?, Some(Heir::Accepted(_)));
-    if is_awaited || leaving(shared, &key.metadata, &key.cluster()).await?.is_some() {
-        return Ok(Some(WAITING));
-    }
-    Ok(deletion::finish(session, key).await?.map(|_| WAITING))
+    next
 }
 
 /// Revokes what no grant allows, and returns whether that is done.

@@ -82,8 +82,17 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
     grants_of(shared, directory, key);
 }
 
+/// Enqueues the records of a cluster's keys.
+pub(super) fn records_of(shared: &Shared, cluster: &Name) {
+    shared.decide(|directory| {
+        let own = directory.records::<GarageKey>().iter().filter(|(_, one)| one.object.cluster() == *cluster);
+        own.for_each(|(name, _)| shared.enqueue(Kind::Record, name));
+    });
+}
+
 /// Enqueues every bucket and key of a cluster.
 pub(super) fn of_cluster(shared: &Shared, cluster: &Name) {
+    records_of(shared, cluster);
     shared.decide(|directory| {
         let buckets = directory.buckets.iter().filter(|(_, one)| one.cluster() == *cluster);
         buckets.for_each(|(name, _)| shared.enqueue(Kind::Bucket, name));

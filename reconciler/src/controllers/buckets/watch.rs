@@ -135,6 +135,7 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
                     shared.enqueue(Kind::Handle, name);
                     if old.is_none() {
                         shared.enqueue(Kind::Unowned, name);
+                        triggers::records_of(shared, name);
                     }
                 }
             };

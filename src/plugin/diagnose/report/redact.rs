@@ -249,6 +249,7 @@ fn is_kept_annotation(key: &str) -> bool {
         buckets::ACCEPT_DRIFT,
         buckets::RECREATE_MISSING,
         buckets::NEW_KEY,
+        buckets::DESTROY_ON_DELETE,
         buckets::CLEANUP_UPLOADS,
         buckets::CLEANUP_OLDER_THAN,
     ];

@@ -116,20 +116,25 @@ async fn expect_refusal(world: &World, name: &str, bucket: &str, after: &str) ->
     Ok(())
 }
 
-/// Only the derived key: Garage never accepts the ID of a deleted imported key again.
-async fn prune_key(world: &mut World, _: Pick) -> Result<()> {
-    let exists = world.applied.get(KEY, "photos").is_some();
-    world.clients()?.change_app("photos", |app| app.expected = Expected::Replaced);
-    if exists && world.commit(Intent::Mistake, |git| git.remove(KEY, "photos")).await? {
-        expect_refusal(world, "photos", "photos", "the deletion of its GarageKey").await?;
+/// The same credentials must work again once the mistake is undone.
+async fn prune_key(world: &mut World, mut pick: Pick) -> Result<()> {
+    let app = *pick.of(&APPS);
+    interrupt(world, app)?;
+    if world.applied.get(KEY, app).is_some()
+        && world.commit(Intent::Mistake, |git| git.remove(KEY, app)).await?
+    {
+        expect_refusal(world, app, app, "the deletion of its GarageKey").await?;
     }
     Ok(())
 }
 
-/// The key keeps the bucket of its own namespace.
+/// The key loses the bucket of its own namespace too.
 async fn withdraw_grant(world: &mut World, _: Pick) -> Result<()> {
+    interrupt(world, "orders")?;
     if world.commit(Intent::Mistake, |git| git.remove(GRANT, "")).await? {
-        expect_refusal(world, "orders", "photos", "the deletion of the grant").await?;
+        for bucket in APPS {
+            expect_refusal(world, "orders", bucket, "the deletion of the grant").await?;
+        }
     }
     Ok(())
 }
