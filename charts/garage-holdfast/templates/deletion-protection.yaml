@@ -1,13 +1,16 @@
-{{- /* The API server evaluates these policies itself, so they hold while the operator is down. They refuse nothing until an object
-has the label. `helm upgrade --reuse-values` may pass no `deletionProtection` at all. */}}
+{{- /* The API server evaluates these policies itself, so they hold while the operator is down. They go by labels, which the operator
+sets on the claims and GarageNodes of members. A claim cannot be a parameter: once the last binding for a built-in kind is deleted, the API
+server never watches that kind again. `helm upgrade --reuse-values` may pass no `deletionProtection` at all. */}}
 {{- if ne (toString (default dict .Values.deletionProtection).enabled) "false" }}
 {{- $label := "garage.rajsingh.info/deletion-protection" }}
 {{- $ofClaims := "garage.rajsingh.info/protected-by" }}
 {{- $protected := list (dict "key" $label "operator" "Exists") (dict "key" $label "operator" "NotIn" "values" (list "false")) }}
-{{- $namespaces := dict "namespaces-of-sites" "GarageCluster" "namespaces-of-buckets" "GarageBucket" "namespaces-of-keys" "GarageKey" }}
+{{- $namespaces := dict "namespaces-of-sites" "GarageCluster" "namespaces-of-members" "GarageNode" "namespaces-of-buckets" "GarageBucket" "namespaces-of-keys" "GarageKey" }}
 {{- range $policy := concat (list "objects" "claims") (keys $namespaces | sortAlpha) }}
 {{- $name := printf "%s-%s-protect-%s" (include "holdfast.name" $) $.Release.Namespace $policy }}
 {{- $kind := get $namespaces $policy }}
+{{- $isOfMember := or (eq $policy "claims") (eq $kind "GarageNode") }}
+{{- $it := empty $kind | ternary "oldObject" "params" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -45,13 +48,23 @@ spec:
   validations:
     - expression: "false"
       reason: Forbidden
-      {{- if eq $policy "claims" }}
+      {{- if $isOfMember }}
+      {{- $site := printf "%s.metadata.labels['%s']" $it $ofClaims }}
       messageExpression: >-
-        'this claim holds data of GarageCluster ' + oldObject.metadata.labels['{{ $ofClaims }}'] + ', and is protected from deletion. ' +
-        'To lift that, remove the label {{ $label }} from the GarageCluster. If that is gone, no member uses the claim or the operator is down, run: ' +
-        'kubectl label -n ' + request.namespace + ' pvc ' + oldObject.metadata.name + ' {{ $ofClaims }}-'
+        'this {{ empty $kind | ternary "claim" "namespace" }} holds data of GarageCluster ' + {{ $site }} + ', and is protected from deletion. ' +
+        {{- if not $kind }}
+        'To replace a disk, run kubectl holdfast replace-disk. ' +
+        {{- end }}
+        'To tear the site down and erase its data, run this and try again: ' +
+        '`kubectl label -n ' + request.namespace + ' garagecluster ' + {{ $site }} + ' {{ $label }}=false --overwrite`. ' +
+        {{- if $kind }}
+        'If the GarageCluster is gone or the operator is down, run: `kubectl label -n ' + request.namespace +
+        ' pvc,garagenodes -l {{ $ofClaims }}=' + {{ $site }} + ' {{ $ofClaims }}-`'
+        {{- else }}
+        'If the GarageCluster is gone, the operator is down or no running member uses the claim, run: ' +
+        '`kubectl label -n ' + request.namespace + ' pvc ' + oldObject.metadata.name + ' {{ $ofClaims }}-`'
+        {{- end }}
       {{- else }}
-      {{- $it := empty $kind | ternary "oldObject" "params" }}
       messageExpression: >-
         {{ $it }}.kind + ' ' + request.namespace + '/' + {{ $it }}.metadata.name + ' is protected from deletion. ' +
         {{- if $kind }}
@@ -75,7 +88,7 @@ spec:
   # Without a namespace, this finds the protected objects of the one that is being deleted.
   paramRef:
     selector:
-      matchExpressions: {{ toJson $protected }}
+      matchExpressions: {{ $isOfMember | ternary (list (dict "key" $ofClaims "operator" "Exists")) $protected | toJson }}
     parameterNotFoundAction: Allow
   {{- end }}
 {{- end }}

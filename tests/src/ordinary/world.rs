@@ -527,6 +527,19 @@ impl World {
         write("script.sh", self.recorder.script().as_bytes())
     }
 
+    /// A script that begins to delete a namespace on purpose, whether or not the operator runs.
+    pub(super) fn tear_down(namespace: &str) -> String {
+        format!(
+            "(for attempt in $(seq 30); do
+  kubectl -n {namespace} label --overwrite garageclusters --all garage.rajsingh.info/deletion-protection=false &&
+  kubectl -n {namespace} label pvc,garagenodes --all garage.rajsingh.info/protected-by- &&
+  kubectl delete namespace {namespace} --ignore-not-found --wait=false &&
+  kubectl -n {namespace} label pvc --all garage.rajsingh.info/protected-by- && exit
+  sleep 1
+done; exit 1)"
+        )
+    }
+
     /// Removes the site, and leaves the Nodes as they were before it.
     pub(super) async fn clear(mut self) -> Result<()> {
         self.tasks.shutdown().await;
@@ -534,9 +547,11 @@ impl World {
         for node in &self.lane.nodes {
             self.power(node, true).await?;
         }
+        let tear_down = Self::tear_down(namespace);
         let script = format!(
             r#"set -e
-kubectl delete namespace {namespace} {namespace}-shop --ignore-not-found --wait=false
+{tear_down}
+kubectl delete namespace {namespace}-shop --ignore-not-found --wait=false
 for namespace in {namespace} {namespace}-shop; do
   for object in $(kubectl -n $namespace get garageclusters,garagenodes,garagebuckets,garagekeys -o name); do
     kubectl -n $namespace patch $object --type=merge -p '{{"metadata":{{"finalizers":null}}}}'

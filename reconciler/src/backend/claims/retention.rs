@@ -181,7 +181,7 @@ fn target(kind: Kind, object: &impl kube::Resource) -> Target {
     Target::namespaced(kind, &object.namespace().unwrap_or_default(), &object.name_any())
 }
 
-fn deletes_claims(cluster: &GarageCluster) -> bool {
+pub(super) fn deletes_claims(cluster: &GarageCluster) -> bool {
     let policy = cluster.spec.storage.as_ref().and_then(|tier| tier.pvc_retention_policy.as_ref());
     policy.and_then(|policy| policy.when_deleted) == Some(PvcRetention::Delete)
 }

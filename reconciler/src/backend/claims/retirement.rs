@@ -36,13 +36,13 @@ pub(super) fn plan(
     let (stop, retain) = (stop(view, namespace, name), retention::release(view, name));
     // Only whenScaled decides about the claims of a removed member, so the StatefulSet must not own them when it is deleted.
     let mut cleanup: Vec<Action> = stop.iter().chain(&retain).cloned().collect();
+    let given_up = with_claims.map(|own| given_up(view, own)).unwrap_or_default();
     if cleanup.is_empty() {
-        cleanup = protection::lift_member(view, name);
+        cleanup = protection::lift_member(view, name, &given_up);
     }
     if cleanup.is_empty() {
         cleanup.extend(view.stateful_sets.get(name).and_then(|set| delete(Kind::StatefulSet, set.as_ref())));
-        let given_up = with_claims.map(|own| given_up(view, own));
-        let claims = given_up.iter().flatten().filter_map(|name| view.claims.get(name));
+        let claims = given_up.iter().filter_map(|name| view.claims.get(name));
         cleanup.extend(claims.filter_map(|claim| delete(Kind::PersistentVolumeClaim, claim.as_ref())));
     }
     Retirement { retain, stop, cleanup }

@@ -181,7 +181,8 @@ kubectl -n {namespace} get secrets,configmaps,pvc,{workloads}garagenodes,garagec
         }
     }
     let removal = format!(
-        "kubectl delete namespace {drill} --ignore-not-found --timeout=4m && kubectl delete pv --selector=bed/drill={drill}"
+        "{} && kubectl delete namespace {drill} --ignore-not-found --timeout=4m && kubectl delete pv --selector=bed/drill={drill}",
+        World::tear_down(&drill)
     );
     world.retry(5 * MINUTE, || world.must(&removal)).await.map(drop)
 }

@@ -101,7 +101,8 @@ kubectl -n {namespace} get {kinds} -o json --show-managed-fields | tee whole.jso
   jq '.items |= map(select(.metadata.name != "kube-root-ca.crt" and .metadata.deletionTimestamp == null) | {STRIP} | {unbound})' >backup.json
 {volumes} >volumes.txt
 for volume in $(cat volumes.txt); do kubectl patch pv $volume -p '{{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}'; done
-kubectl delete namespace {namespace} --wait=false"#
+{}"#,
+        World::tear_down(&namespace)
     ))
     .await?;
     // Meanwhile, the commands that would undo earlier steps have lost their objects.

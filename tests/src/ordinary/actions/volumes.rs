@@ -17,6 +17,16 @@ pub(super) const ALL: &[Action] = &[
     action!("class-typo", claims, class_typo),
 ];
 
+/// Deletes claims of a site that has opted out of their protection for this moment.
+async fn delete_unprotected(world: &mut World, claims: &[String]) -> Result<bool> {
+    let (claims, label) = (claims.join(" "), "garage.rajsingh.info/deletion-protection");
+    world.kubectl(&format!("label garagecluster {SITE} {label}=false --overwrite")).await?;
+    world.kubectl(&format!("label pvc {claims} garage.rajsingh.info/protected-by-")).await?;
+    let is_deleted = world.kubectl(&format!("delete pvc {claims} --ignore-not-found --wait=false")).await?;
+    world.kubectl(&format!("label garagecluster {SITE} {label}-")).await?;
+    Ok(is_deleted)
+}
+
 /// The claims stay until the Pod ends. Once the operator has noticed, nothing but force may end it.
 async fn delete_claims(world: &mut World, mut pick: Pick) -> Result<()> {
     let member = world.member(&mut pick);
@@ -28,7 +38,9 @@ async fn delete_claims(world: &mut World, mut pick: Pick) -> Result<()> {
     world.provisioner.give_up(volumes.clone());
     // A member that is not running loses its volumes at once.
     world.clients()?.force();
-    world.kubectl(&format!("delete pvc {} --ignore-not-found --wait=false", claims.join(" "))).await?;
+    if !delete_unprotected(world, &claims).await? {
+        return Ok(());
+    }
     world.pause(if claims[0].starts_with("own-") { 70 } else { 20 }).await;
     let is_planned = world.leaving.is_some()
         || world.cluster().await?["metadata"]["annotations"].to_string().contains(&member);
@@ -47,12 +59,7 @@ async fn erase_claims(world: &mut World, mut pick: Pick) -> Result<()> {
         let claims = world.claims_of(&member).await?;
         world.provisioner.give_up(world.volumes_of(&member).await?);
         world.force()?;
-        world
-            .kubectl(&format!(
-                "delete pvc {} --ignore-not-found --wait=false",
-                claims[pick.below(2)..].join(" ")
-            ))
-            .await?;
+        delete_unprotected(world, &claims[pick.below(2)..]).await?;
         world.kubectl(&format!("delete pod {member}-0 --ignore-not-found --wait=false")).await?;
     }
     Ok(())

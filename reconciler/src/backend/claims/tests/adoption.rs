@@ -92,15 +92,19 @@ fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects(#[case
         for object in &mut all {
             object["status"].take();
             object["metadata"]["resourceVersion"].take();
+            object["metadata"]["labels"][holdfast_crds::names::label::PROTECTED_BY].take();
         }
         all
     };
     let (before, layout) = (without_status(&world), world.layout.clone());
     for _ in 0..3 {
         let planned = world.plan();
+        // Only the label that protects the claims from deletion is added.
+        let protection = super::super::protection::plan(&world.kubernetes());
         for action in &planned.actions {
             assert!(
-                matches!(action, Action::MergeStatus { .. } | Action::Patch { status: true, .. }),
+                matches!(action, Action::MergeStatus { .. } | Action::Patch { status: true, .. })
+                    || protection.contains(action),
                 "{action:#?}"
             );
             world.perform(action);

@@ -404,7 +404,7 @@ fn a_removed_member_that_starts_on_restored_claims_is_stopped_again() {
     });
     for volume in ["metadata", "data"] {
         let metadata = json!({ "name": format!("{volume}-{member}-0"), "namespace": "objects", "creationTimestamp": at(-30),
-            "labels": { "garage.rajsingh.info/node": member } });
+            "uid": volume, "labels": { "garage.rajsingh.info/node": member } });
         let spec = json!({ "storageClassName": "local", "volumeName": "kn-4" });
         world.put(Kind::PersistentVolumeClaim, json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec }));
     }
