@@ -25,7 +25,6 @@ spec:
   storage:
     replicas: 0
     metadataAutoSnapshotInterval: 6h
-    podDisruptionBudget: {}
     nodeLocalPools:
       - name: bulk
         selector:

@@ -49,9 +49,6 @@ spec:
     data:
       size: 5Gi
       storageClassName: local
-    # A drain waits for the turn of this site.
-    podDisruptionBudget:
-      enabled: true
 ---
 # The adminApiEndpoint of this site. Keep its address on a private network.
 apiVersion: v1

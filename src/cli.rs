@@ -58,6 +58,9 @@ pub(crate) enum Command {
     /// Set a layout with another replication factor aside, or restore it. Runs as an init container.
     #[command(hide = true)]
     SwitchLayout(switch_layout::Args),
+    /// Do nothing until killed. Runs in the Pod that makes a drain wait for a member of a pool.
+    #[command(hide = true)]
+    GuardDrains,
 }
 
 /// Where the serving certificate comes from.

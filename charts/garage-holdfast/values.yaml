@@ -40,8 +40,9 @@ members:
   # false if the storage Nodes cannot pull that image.
   postponeLifecycle: null
   # Let the operator create Pods: the next Pod of each member as a dry run, so that it stops no member whose Pod would be
-  # refused, and those that check new disks. Set to false if a policy lets only Kubernetes' controllers create Pods; a
-  # disk replacement or a rebuild then needs the plugin running. This value is not in pools.
+  # refused, those that check new disks, and those that make a drain wait for a pool. Set to false if a policy lets only
+  # Kubernetes' controllers create Pods; a disk replacement or a rebuild then needs the plugin running.
+  # This value is not in pools.
   dryRunPods: true
 
 # What the operator may do to cluster-wide objects during a disk replacement or a rebuild. Without these, such a step
@@ -72,8 +73,8 @@ webhooks:
   failurePolicy: Fail
 
 deletionProtection:
-  # Install the ValidatingAdmissionPolicies that enforce the label garage.rajsingh.info/deletion-protection. Without
-  # them, that label protects nothing.
+  # Install the ValidatingAdmissionPolicies that protect the members' claims, their namespace, and objects with the
+  # label garage.rajsingh.info/deletion-protection.
   enabled: true
 
 certs:

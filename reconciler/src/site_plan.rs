@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::reports::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
+use holdfast_crds::resources::spec::ReplicationSpec;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -22,7 +23,7 @@ use crate::site::problem::{Condition, Problem};
 use crate::site::recovery::Recovery;
 use crate::site::report::{condition, node_status, snapshot_status, status};
 use crate::site::resources::secrets::{self, Ready};
-use crate::site::resources::{admin_token, clients, eviction, foreign_service, objects, owners};
+use crate::site::resources::{admin_token, clients, eviction, foreign_service, owners};
 use crate::site::runtime::connect::{self, Apart};
 use crate::site::runtime::{disk_check, layout, lifecycle_guard, speed, workers};
 use crate::site::updates::{
@@ -72,13 +73,28 @@ pub(crate) fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
         step.obstacle = restart::of_site(kubernetes, |_| false);
-        if backend::objects::has_evictable_pods(kubernetes) {
-            step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut Vec::new());
+        let has_claims = backend::objects::has_evictable_pods(kubernetes);
+        if has_claims || !kubernetes.daemon_sets.is_empty() {
+            step.eviction = eviction::Guard::read(
+                input,
+                shape(kubernetes, has_claims),
+                step.obstacle.as_ref(),
+                &mut Vec::new(),
+            );
         }
     }
     step.actions.extend(last_run::plan(kubernetes));
     step.actions.extend(backend::objects::plan_retention(kubernetes));
     step
+}
+
+fn shape(view: &KubernetesView, has_claims: bool) -> eviction::Shape {
+    let spec = &view.cluster.spec;
+    let by_spec =
+        ReplicationSpec::needs_every_node(spec.replication_factor().into(), spec.consistency_mode().as_str());
+    let has_spare =
+        spec.storage.is_some() && by_spec.is_none() && running_config::needs_every_node(view).is_none();
+    eviction::Shape { has_claims, has_spare }
 }
 
 /// What remains to be done for a deleted cluster.
@@ -111,7 +127,7 @@ fn plan(
 
     planner.disk_check(&mut step, &mut problems);
     members.plan_workloads(secrets.as_ref(), planner.may_start(), &mut step, &mut problems);
-    planner.budgets(secrets.is_some(), &mut step, &mut problems);
+    planner.budgets(&mut step, &mut problems);
     planner.processes(&mut step, &mut problems);
     let refills = speed::plan(&declared.site, &members.roster, input, now, &mut step);
     planner.layout(&mut step, &mut problems);
@@ -143,7 +159,8 @@ fn read_declared(
     problems.extend(declared.site.destructive.iter().map(|why| {
         Problem::new(PoolsReason::UnsafeChange, format!("the operator does not apply this setting: {why}"))
     }));
-    problems.extend(input.memory.refused.iter().map(|(target, why)| {
+    let refused = input.memory.refused.iter().filter(|(target, _)| !eviction::is_optional(view, target));
+    problems.extend(refused.map(|(target, why)| {
         Problem::new(PoolsReason::ConfigurationInvalid, format!("the API server refuses {target}: {why}"))
     }));
     Ok(declared)
@@ -201,16 +218,15 @@ impl<'a> Planner<'a> {
     }
 
     /// Protects the members from evictions and reboots.
-    fn budgets(&self, has_secrets: bool, step: &mut SitePlan, problems: &mut Vec<Problem>) {
-        let (site, roster, view) =
-            (&self.declared.site, &self.members.roster, &self.input.observation.kubernetes);
+    fn budgets(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
+        let (roster, view) = (&self.members.roster, &self.input.observation.kubernetes);
         step.obstacle = restart::of_site(view, |member| roster.starts(member));
-        if self.declared.is_evictable() {
-            step.eviction = eviction::Guard::read(self.input, step.obstacle.as_ref(), problems);
-        } else if has_secrets && !roster.stopped {
-            objects::budget(site, roster.all.len(), view, &mut step.actions, problems);
-            step.actions.extend(eviction::leftovers(&site.id, view));
-        }
+        step.eviction = eviction::Guard::read(
+            self.input,
+            shape(view, self.declared.is_evictable()),
+            step.obstacle.as_ref(),
+            problems,
+        );
     }
 
     /// Activates the members, connects their processes and configures their workers.

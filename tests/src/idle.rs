@@ -29,9 +29,12 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
             site.wait_condition(bed, "NodeLocalPoolsReady", "True", window).await?;
             continue;
         }
-        if let Some(strange) =
-            writes.iter().find(|(_, body)| !only_table_syncs(&before["status"], &body["status"]))
-        {
+        // The budget opens when the site has caught up.
+        let opens_budget =
+            |write: &str| write.contains(" poddisruptionbudgets ") || write.contains("-drain-guard-");
+        if let Some(strange) = writes.iter().find(|(write, body)| {
+            !opens_budget(write) && !only_table_syncs(&before["status"], &body["status"])
+        }) {
             return Err(Error::other(format!("an idle site was written: {strange:?} of {writes:?}")));
         }
     }

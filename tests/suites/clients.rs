@@ -184,11 +184,11 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes).await?;
     reader.all_right().await;
-    the_budget_is_computed(bed, site).await?;
     let (new, members) = (site.identity(bed, nodes[2]).await?, site.members(bed).await?);
     let roles = site.role_ids(&members[0]).await?;
     assert!(roles.contains(&new) && !roles.contains(&old) && roles.len() == 3, "{roles:?}");
     site.verify(bed, "after-the-service", STEP_TIMEOUT).await?;
+    the_budget_is_computed(bed, site).await?;
     load.store().use_members(&members);
     assert_eq!(load.verify().await?, 20);
     Ok(())
@@ -196,6 +196,9 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
 
 /// Kubernetes' disruption controller reports `SyncFailed` for a budget that it cannot compute.
 async fn the_budget_is_computed(bed: &Bed, site: &Site) -> TestResult {
+    // It opens when the site has caught up.
+    let wait = ["wait", "--for=jsonpath={.status.disruptionsAllowed}=1", "--timeout=10m"];
+    bed.kubectl(&[&["-n", &site.namespace], &wait[..], &["pdb", &site.name]].concat()).await?;
     let budget = bed.kubectl(&["-n", &site.namespace, "get", "pdb", &site.name, "-o", "json"]).await?;
     let budget: Value = serde_json::from_str(&budget)?;
     assert_eq!(

@@ -66,6 +66,7 @@ pub(crate) fn suite() -> Suite {
         then!(Soak, the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk),
         then!(Soak, the_new_disk_is_refilled_and_no_request_has_failed),
         then!(Soak, no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs),
+        then!(Soak, the_next_drain_waits_until_the_rebooted_node_has_caught_up),
         then!(Soak, a_refused_change_of_the_database_engine_reaches_no_restarted_pod),
         then!(Soak, the_api_server_logged_no_conversion_or_webhook_error),
     ])
@@ -137,6 +138,9 @@ async fn garage_has_ended_when_a_hold_says_safe_to_service(scenario: &mut Scenar
     scenario.wait_for("hold").await?;
     assert_eq!(scenario.garages_on("kn-2").await?, 0);
     assert_eq!(scenario.reason("NodeLocalOutOfService").await?, "SafeToService");
+    let admin = crate::steps::Admin { bed: scenario.bed.clone(), site: scenario.site.clone() };
+    assert_eq!((admin.drains("kn-2").await?, admin.drains("kn-3").await?), (true, false));
+    admin.kubectl("uncordon kn-2 kn-3").await?;
     Ok(())
 }
 
@@ -210,6 +214,26 @@ async fn no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs(
     assert_eq!(site.identity(&bed, "kn-3").await?, identity);
     let report = scenario.load.stop().await;
     assert_eq!(report.wrong, 0, "{report:?}");
+    scenario.read_back().await
+}
+
+/// The operator stays on `kn-1`.
+async fn the_next_drain_waits_until_the_rebooted_node_has_caught_up(scenario: &mut Scenario) -> TestResult {
+    let admin = crate::steps::Admin { bed: scenario.bed.clone(), site: scenario.site.clone() };
+    admin.await_drains_allowed(1).await?;
+    assert!(admin.drains("kn-2").await?);
+    assert!(!admin.drains("kn-3").await?, "the member on kn-2 still runs, but its Node is drained");
+
+    scenario.nodes.power_off("kn-2").await?;
+    scenario.nodes.wait_ready("kn-2", false, WITHIN).await?;
+    assert!(!admin.drains("kn-3").await?);
+    scenario.nodes.power_on("kn-2").await?;
+    admin.kubectl("uncordon kn-2").await?;
+    admin.kubectl("drain kn-3 --ignore-daemonsets --delete-emptydir-data --timeout=15m").await?;
+    let site = admin.site.get(&admin.bed.client).await?.data;
+    assert_eq!(condition(&site, "DisruptionAllowed")["status"], "True", "the drain has ended too early");
+    admin.kubectl("uncordon kn-3").await?;
+    admin.await_drains_allowed(1).await?;
     scenario.read_back().await
 }
 

@@ -138,7 +138,17 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let site = admin.site.clone();
     site.wait_up_within(&bed, WITHIN).await?;
     // Every replacement below is one of protected claims.
-    admin.protect().await?;
+    admin.await_protection().await?;
+    for (deletion, what) in [("delete namespace objects", "namespace"), ("delete pvc --all", "claim")] {
+        let refusal =
+            admin.kubectl(&format!("{deletion} --wait=false")).await.expect_err(deletion).to_string();
+        let way_out =
+            "kubectl label -n objects garagecluster site-a garage.rajsingh.info/deletion-protection=false";
+        assert!(
+            refusal.contains(&format!("this {what} holds data")) && refusal.contains(way_out),
+            "{refusal}"
+        );
+    }
 
     let endpoint = admin.kubectl("get garagecluster site-a -o jsonpath={.status.endpoints.s3}").await?;
     assert!(endpoint.ends_with("site-a.objects.svc.k8s.example:3900"), "{endpoint}");

@@ -177,13 +177,17 @@ pub(crate) async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error>
     Ok(lines)
 }
 
+fn is_garage(pod: &Pod) -> bool {
+    pod.metadata.labels.as_ref().is_some_and(|it| it.contains_key("garage.rajsingh.info/cluster"))
+}
+
 /// Watches the Pods until all three run an image, and fails if two members are ever down at once.
 pub(crate) async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &site.namespace);
     wait::until(pods, &format!("three members that run {image}"), ROLLED, |seen| {
         let runs = |pod: &&Pod| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
+            is_garage(pod) && pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
         };
         let running = seen.iter().filter(runs);
         let images: Vec<&str> =
@@ -268,16 +272,16 @@ pub(crate) async fn on_own_nodes(
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site =
-        on_own_nodes(&bed, "on-claims", assets::earlier_garage(), json!({"network": {"rpcTimeout": "10s"}}))
-            .await?;
+    let spec =
+        json!({"network": {"rpcTimeout": "10s"}, "storage": {"podDisruptionBudget": {"enabled": false}}});
+    let site = on_own_nodes(&bed, "on-claims", assets::earlier_garage(), spec).await?;
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
 
     let (new, token) = (garage_image(assets::GARAGE), "a-rotated-admin-token");
     change_token(&bed, &site, token).await?;
     take_image(&bed, &site, &new).await?;
-    // The site has no `podDisruptionBudget`, so only the rollout can be the reason for a refusal.
+    // The site has turned its budget off, so only the rollout can be the reason for a refusal.
     let eviction_is_refused = async {
         let deadline = Deadline::new(ROLLED, Duration::from_secs(5));
         site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", CAUGHT_UP).await?;
@@ -332,7 +336,7 @@ async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: A
     let one_at_a_time = wait::until(api, "three new Pods", ROLLED, |all| {
         let runs = |pod: &&Pod| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
+            is_garage(pod) && pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
         };
         let running: Vec<String> =
             all.iter().filter(runs).filter_map(|pod| pod.metadata.uid.clone()).collect();

@@ -30,6 +30,7 @@ pub(crate) fn suite() -> Suite {
             test!(Soak, a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost),
             test!(Soak, a_completed_replacement_applied_again_does_nothing),
             test!(Ci, blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true),
+            test!(Ci, the_drain_of_a_second_node_of_a_pool_waits_for_the_first),
             test!(Soak, a_restarted_member_voids_what_was_proven_and_starts_nothing),
             test!(Soak, a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
             test!(Soak, a_hold_waits_while_two_others_cannot_reach_each_other),
@@ -401,5 +402,27 @@ async fn no_secret_is_in_anything_that_the_bed_produced(bed: Arc<Bed>) -> TestRe
     }
     let leaks = secrets::leaks(&secrets, &shown);
     assert!(leaks.is_empty(), "{leaks:#?}");
+    Ok(())
+}
+
+/// The site has no setting for this. The suite `kubelet` also reboots the Nodes.
+async fn the_drain_of_a_second_node_of_a_pool_waits_for_the_first(bed: Arc<Bed>) -> TestResult {
+    let admin = crate::steps::Admin { bed: bed.clone(), site: site() };
+    let members = "get pods -l garage.rajsingh.info/cluster -o jsonpath={.items[*].metadata.uid}";
+    let before = admin.kubectl(members).await?;
+    admin.await_drains_allowed(1).await?;
+    assert!(admin.drains("kn-1").await?);
+    assert!(!admin.drains("kn-2").await?);
+    let names_it = |object: &Value| {
+        let message = condition(object, "DisruptionAllowed")["message"].to_string();
+        if message.contains("Node kn-1 is drained") { Ok(()) } else { Err(message) }
+    };
+    admin.site.wait(&bed, "the reason for the wait", 2 * MINUTE, names_it).await?;
+    admin.kubectl("uncordon kn-1").await?;
+    admin.await_drains_allowed(1).await?;
+    assert!(admin.drains("kn-2").await?);
+    admin.kubectl("uncordon kn-2").await?;
+    admin.await_drains_allowed(1).await?;
+    assert_eq!(admin.kubectl(members).await?, before, "a member was restarted");
     Ok(())
 }

@@ -263,10 +263,12 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     for proxy in &proxies {
         proxy.take_calls();
     }
-    // The Pod of the third is deleted, and must come back although its records are being moved. A drain skips a member of a
-    // pool, and cannot evict a member on claims now.
+    // The Pod of the third is deleted, and must come back although its records are being moved. No other member can be drained
+    // now.
     if is_pool() {
-        bed.kubectl(&["drain", "kn-3", "--ignore-daemonsets", "--delete-emptydir-data"]).await?;
+        assert!(!crate::steps::Admin { bed: bed.clone(), site: site.clone() }.drains("kn-1").await?);
+        bed.kubectl(&["uncordon", "kn-1"]).await?;
+        bed.kubectl(&["cordon", "kn-3"]).await?;
     } else {
         assert!(claims::eviction_is_refused(&bed, &site, &first).await?);
     }

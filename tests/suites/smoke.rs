@@ -146,7 +146,7 @@ async fn a_disk_is_replaced_under_load_and_no_request_fails(bed: Arc<Bed>) -> Te
     load.write(OBJECTS as u64, OBJECT_SIZE).await?;
     load.run(Pace { object_size: 2_000, pause: Duration::from_millis(500), writers: 1 });
 
-    admin.protect().await?;
+    admin.await_protection().await?;
     claims::add_volumes(bed, "kn-3", "second").await?;
     let command = format!("replace-disk {member} --yes --keep-waiting");
     // After Ctrl-C, the log says what the command was waiting for, and the same command follows the replacement again.

@@ -136,13 +136,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Protects the site from deletion, and waits until the API server refuses to delete any of its claims, or its namespace.
-    pub(crate) async fn protect(&self) -> Result<()> {
-        self.kubectl(&format!(
-            "label --overwrite garagecluster {} garage.rajsingh.info/deletion-protection=true",
-            self.site.name
-        ))
-        .await?;
+    /// Waits until the API server refuses to delete any claim of a member, or the namespace.
+    pub(crate) async fn await_protection(&self) -> Result<()> {
         let claims = self.kubectl("get pvc -l garage.rajsingh.info/tier=storage -o name").await?;
         for object in claims.lines().chain([format!("namespace/{}", self.site.namespace).as_str()]) {
             eventually("the protection", async || {
@@ -154,6 +149,48 @@ impl Admin {
             .await?;
         }
         Ok(())
+    }
+
+    /// Opts the site out of the protection from deletion, and waits until its claims and its namespace can be deleted.
+    pub(crate) async fn lift_protection(&self) -> Result<()> {
+        let name = &self.site.name;
+        self.kubectl(&format!(
+            "label --overwrite garagecluster {name} garage.rajsingh.info/deletion-protection=false"
+        ))
+        .await?;
+        self.await_no_protection().await
+    }
+
+    pub(crate) async fn await_no_protection(&self) -> Result<()> {
+        eventually("the protection has ended", async || {
+            let left =
+                self.kubectl("get pvc,garagenodes -l garage.rajsingh.info/protected-by -o name").await?;
+            if !left.is_empty() {
+                return Err(left.into());
+            }
+            self.kubectl(&format!("delete namespace {} --dry-run=server", self.site.namespace))
+                .await
+                .map(drop)
+        })
+        .await
+    }
+
+    /// Waits until the budget of a pool lets so many Nodes be drained.
+    pub(crate) async fn await_drains_allowed(&self, count: usize) -> Result<()> {
+        let wait =
+            format!("wait pdb/{} --for=jsonpath={{.status.disruptionsAllowed}}={count}", self.site.name);
+        eventually("the budget follows the site", async || self.kubectl(&wait).await.map(drop)).await
+    }
+
+    /// Drains a Node, and returns false if a budget keeps that waiting for a few seconds. The Node stays cordoned.
+    pub(crate) async fn drains(&self, node: &str) -> Result<bool> {
+        let drain = format!("drain {node} --ignore-daemonsets --delete-emptydir-data");
+        match self.kubectl(&format!("{drain} --timeout=8s")).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.to_string().contains("disruption budget") => Ok(false),
+            // The evictions were granted.
+            Err(_) => self.kubectl(&format!("{drain} --timeout=5m")).await.map(|_| true),
+        }
     }
 
     /// Merges fields into the spec of the GarageCluster.

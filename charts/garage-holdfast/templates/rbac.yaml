@@ -128,7 +128,7 @@ rules:
     resources: [pods]
     verbs: [get, list, watch, delete{{ if $members.manage }}, patch{{ end }}]
   {{- if and $members.manage (ne (toString $members.dryRunPods) "false") }}
-  # The Pods that check new disks or try images, and a dry run that shows whether the next Pod of a member would be admitted.
+  # The Pods that check new disks, try images or guard the Nodes of pools, and a dry run that shows whether the next Pod of a member would be admitted.
   - apiGroups: [""]
     resources: [pods]
     verbs: [create]

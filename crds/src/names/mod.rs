@@ -272,11 +272,14 @@ pub mod label {
         AUTO_NODE_SLOT = "auto-node-slot";
         /// `"true"` on a Pod whose member has caught up since the Pod started. Disruption budgets select it.
         CAUGHT_UP = "caught-up";
+        /// On the Pod that stands in for a member of a pool in a drain: the GarageCluster's name.
+        DRAIN_GUARD = "drain-guard";
         /// `"true"` on a PersistentVolume that was kept when its claim was replaced.
         KEPT_VOLUME = "kept-volume";
         /// On a GarageCluster, GarageBucket or GarageKey, with any value but `"false"`: the chart's policy refuses its deletion.
+        /// `"false"` on a GarageCluster also ends the protection of its claims.
         DELETION_PROTECTION = "deletion-protection";
-        /// On a claim: the name of the GarageCluster whose protection from deletion covers it.
+        /// On a claim and its GarageNode: the name of the GarageCluster whose protection from deletion covers it.
         PROTECTED_BY = "protected-by";
         /// Reserved on Pods.
         SCALE_TARGET = "scale-target";

@@ -144,7 +144,7 @@ pub struct StorageTier {
     /// The percentage of each disk that is excluded from the role's capacity.
     #[schemars(range(min = 0, max = 50))]
     pub capacity_reserve_percent: Option<i32>,
-    /// The PodDisruptionBudget of this tier.
+    /// Makes drains wait for the site. Without this field they do, unless the site needs every member.
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
     /// Whether layout roles follow the spec. Conversion keeps any value that was set through v1beta1.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -385,14 +385,9 @@ fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: 
 fn maintenance_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let Some(member) = edits.hold.set() {
-        let drains = if new.pools.is_empty() {
-            "a PodDisruptionBudget stops only evictions"
-        } else {
-            "a drain does not check PodDisruptionBudgets for pool Pods"
-        };
         warnings.push(edits.hold.about().warn(format!(
             "{}: do not drain, reboot or work on another Node of the site while {} is held. Writes stop if a second member is \
-             down, and {drains}. The hold waits while another member's Node is cordoned",
+             down, and a PodDisruptionBudget stops only evictions. The hold waits while another member's Node is cordoned",
             edits.hold.key,
             Quoted(member)
         )));

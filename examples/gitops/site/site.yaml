@@ -22,8 +22,6 @@ spec:
     data:
       size: 5Gi
       storageClassName: local
-    podDisruptionBudget:
-      enabled: true
     securityContext:
       runAsNonRoot: true
       runAsUser: 65532

@@ -79,6 +79,7 @@ pub(super) fn grounds<'a>(
         clock: input.view().clock,
         is_pruned: input.guards.still_pruned(input.now).is_some(),
         has_budget: plan.eviction.as_ref().is_some_and(Guard::is_requested),
+        drain_note: plan.eviction.as_ref().map_or("", Guard::remark),
     }
 }
 
@@ -93,10 +94,10 @@ pub(super) fn commitments<'a>(
     let (redundancy, reason) = (proof.redundancy.as_ref(), proof.condition.as_ref().map(|it| it.reason));
     Commitments {
         open,
-        // The members of a pool are never evicted.
         awaits_proof: plan
             .eviction
             .as_ref()
+            .filter(|guard| guard.can_block())
             .and_then(|_| conflicts::awaiting_proof(cluster, redundancy, reason)),
         restarts_next: rollout
             .member()

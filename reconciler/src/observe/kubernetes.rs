@@ -43,6 +43,8 @@ pub struct KubernetesView {
     pub services: Objects<Service>,
     /// Its PodDisruptionBudgets, by name.
     pub disruption_budgets: Objects<PodDisruptionBudget>,
+    /// The Pods that stand in for the members of its pools in a drain, by name.
+    pub drain_guards: Objects<Pod>,
     /// The Secrets it names or owns, by name. Read live, by name, never listed.
     pub secrets: BTreeMap<String, Arc<Secret>>,
     /// Why a required Secret could not be read. An unread Secret is not a missing one, so no decision is made.
@@ -71,6 +73,7 @@ impl KubernetesView {
             config_maps: Arc::default(),
             services: Arc::default(),
             disruption_budgets: Arc::default(),
+            drain_guards: Arc::default(),
             secrets: BTreeMap::new(),
             unread: None,
             clock: None,

@@ -37,7 +37,7 @@ use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::reports::running::RunningConfig;
 use jiff::Timestamp;
 
-use crate::act::{Action, Outcome, Refusal};
+use crate::act::{Action, Kind, Outcome, Refusal};
 use crate::observe::{Observation, Requests};
 use crate::operations::rollout;
 pub use desired::model::Settings;
@@ -108,7 +108,7 @@ pub(crate) struct SitePlan {
     pub variables: BTreeMap<usize, Incarnation>,
     /// Which actions expand a claim, by their index in `actions`.
     pub expansions: BTreeMap<usize, Expansion>,
-    /// What decides about evictions on a site with members on claims.
+    /// What decides about evictions.
     pub eviction: Option<resources::eviction::Guard>,
     /// Why no member may be evicted and no machine rebooted: one would not start again.
     pub obstacle: Option<members::obstacle::Obstacle>,
@@ -141,9 +141,13 @@ impl SitePlan {
     }
 
     /// Whether the effects of the actions must be observed soon. Connection attempts do not count: they are repeated in
-    /// every reconcile while two members cannot reach each other.
+    /// every reconcile while two members cannot reach each other. Neither does a new budget or guard Pod: its watch reports
+    /// it, and a quota may refuse it for good.
     pub(crate) fn changes_anything(&self) -> bool {
-        self.actions.iter().any(|action| !matches!(action, Action::ConnectNodes { .. }))
+        self.actions.iter().any(|action| match action {
+            Action::Create(object) => !matches!(object.kind, Kind::Pod | Kind::PodDisruptionBudget),
+            other => !matches!(other, Action::ConnectNodes { .. }),
+        })
     }
 
     /// Records the outcome of `actions[index]`, so that a worker variable is set only once per process.

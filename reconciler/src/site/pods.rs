@@ -175,6 +175,14 @@ pub(crate) fn was_started(container: &ContainerStatus) -> bool {
     if ends().next().is_some() { !container.image_id.is_empty() } else { container.restart_count > 0 }
 }
 
+/// The scheduler's message, if it finds no Node for the Pod.
+pub(crate) fn unschedulable(pod: &Pod) -> Option<&str> {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let refusal =
+        conditions.find(|it| it.type_ == "PodScheduled" && it.reason.as_deref() == Some("Unschedulable"))?;
+    Some(refusal.message.as_deref().unwrap_or_default())
+}
+
 /// Whether Kubernetes counts the Pod as ready.
 pub(crate) fn is_ready(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none() && has_ready_condition(pod)

@@ -169,6 +169,7 @@ async fn claims_that_were_replaced_by_hand_lead_to_a_replacement_of_the_identity
     let (member, other) = (admin.member_on("kn-3").await?, admin.member_on("kn-1").await?);
     let old = admin.site.identity(&bed, &member).await?;
     claims::add_volumes(&bed, "kn-3", "second").await?;
+    admin.lift_protection().await?;
     admin.kubectl(&format!("delete pvc metadata-{member}-0 data-{member}-0 --wait=false")).await?;
     admin.kubectl(&format!("delete pod {member}-0")).await?;
     let request = format!("node-local-replace-identity={member}/{old}");

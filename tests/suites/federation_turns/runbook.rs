@@ -45,6 +45,7 @@ pub(crate) async fn next_version(federation: &Federation) -> Result<u64> {
 
 /// Destroys a site with its disks and all its objects. Its Nodes are left with empty disks, and without volumes.
 pub(crate) async fn destroy(admin @ Admin { bed, site }: &Admin) -> Result<()> {
+    admin.lift_protection().await?;
     admin.kubectl("delete garagecluster store --cascade=foreground --timeout=5m").await?;
     // Nothing is left of its Kubernetes to act on a deletion.
     for name in admin.kubectl("get garagekeys,garagebuckets -o name").await?.lines() {

@@ -51,7 +51,7 @@ pub(crate) fn site(bed: &Arc<Bed>, zone: &str, members: usize) -> Admin {
         "layoutManagement": {"siteRole": "Follower"},
         "network": {"rpcPingTimeout": "3s", "rpcTimeout": "7s", "rpcSecretRef": {"name": "rpc", "key": "secret"}},
         "remoteClusters": ZONES[..3].iter().map(entry).collect::<Vec<_>>(),
-        "storage": {"nodeSelector": {"site": zone}, "podDisruptionBudget": {"enabled": true}},
+        "storage": {"nodeSelector": {"site": zone}},
     });
     let claim_nodes = (1..=members).map(|number| format!("{zone}-{number}")).collect();
     let site = Site {

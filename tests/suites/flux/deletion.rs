@@ -38,7 +38,7 @@ pub(crate) async fn a_pruned_namespace_keeps_serving_also_without_the_operator(b
         git.edit(name, &json!({"metadata": {"annotations": null}}));
     }
     git.commit().await?;
-    git.admin.protect().await?;
+    git.admin.await_protection().await?;
     let operator = "kubectl -n garage-holdfast";
     bed.shell(&format!("{operator} scale deployment --all --replicas=0 && {operator} wait pods --all --for=delete --timeout=5m")).await?;
     let pruned = git.flux(&git.serving, &[], &git.objects, "").await;

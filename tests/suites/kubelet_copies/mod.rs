@@ -342,6 +342,7 @@ async fn a_destroyed_site_is_rebuilt_and_restored_and_its_schedule_continues_the
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut it = resume().await?;
+    it.admin.lift_protection().await?;
     it.admin.kubectl("delete namespace objects --timeout=10m").await?;
     sites::start(&it.admin, THIRD).await?;
     it.client = sites::add_buckets(&it.admin, &[BUCKET, "earlier", "last-good"]).await?;

@@ -43,6 +43,7 @@ pub(crate) fn suite() -> Suite {
             test!(Soak, an_existing_claim_in_the_default_group_leaves_the_site_ready),
             test!(Ci, a_rollout_waits_while_the_next_pod_is_refused_and_accepts_what_a_policy_adds),
             test!(Ci, claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
+            test!(Ci, a_drain_of_a_shared_node_ends_and_a_prune_that_begins_with_the_site_erases_nothing),
         ],
     )
 }
@@ -50,7 +51,7 @@ pub(crate) fn suite() -> Suite {
 /// A site with a member on each of three Nodes.
 async fn up(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
-    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
+    site.spec = json!({"network": {"rpcTimeout": "7s"}});
     site.ensure_up(bed).await?;
     let admin = Admin { bed: bed.clone(), site };
     admin.edit(json!({"maintenance": null})).await?;
@@ -65,24 +66,34 @@ async fn spread(bed: &Arc<Bed>) -> Result<Admin> {
     Ok(admin)
 }
 
-/// The same site without `podDisruptionBudget`. Its members need not have caught up.
+/// The same site with its budget turned off. Its members need not have caught up.
 async fn without_a_budget(bed: &Arc<Bed>) -> Result<Admin> {
     let admin = up(bed).await?;
-    admin.edit(json!({"storage": {"podDisruptionBudget": null}})).await?;
+    admin.edit(json!({"storage": {"podDisruptionBudget": {"enabled": false}}})).await?;
     prints(&admin, "get pdb -o name", "").await?;
     Ok(admin)
 }
 
 /// A site of its own with two members on `kn-11`.
 async fn crowded(bed: &Arc<Bed>) -> Result<Admin> {
+    let storage =
+        json!({"podDisruptionBudget": {"minAvailable": 2}, "pvcRetentionPolicy": {"whenDeleted": "Delete"}});
+    on_two_nodes(bed, "crowded", ["kn-11", "kn-12"], &storage).await
+}
+
+async fn on_two_nodes(
+    bed: &Arc<Bed>,
+    namespace: &str,
+    [shared, other]: [&str; 2],
+    storage: &Value,
+) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
-    "crowded".clone_into(&mut site.namespace);
-    site.claim_nodes = ["kn-11", "kn-11", "kn-12"].map(str::to_owned).to_vec();
-    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {
-        "podDisruptionBudget": {"minAvailable": 2}, "pvcRetentionPolicy": {"whenDeleted": "Delete"}}});
+    namespace.clone_into(&mut site.namespace);
+    site.claim_nodes = [shared, shared, other].map(str::to_owned).to_vec();
+    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": storage});
     if site.get(&bed.client).await.is_err() {
         bed.ensure_operator().await?;
-        for (node, set) in [("kn-11", FIRST), ("kn-11", "second"), ("kn-12", FIRST)] {
+        for (node, set) in [(shared, FIRST), (shared, "second"), (other, FIRST)] {
             claims::add_volumes(bed, node, set).await?;
         }
         bed.apply(&site.manifest()?).await?;
@@ -114,6 +125,13 @@ async fn await_eviction_refused(admin: &Admin) -> Result<()> {
         if admin.eviction_is_refused(MEMBER).await? { Ok(()) } else { Err("it is allowed".into()) }
     })
     .await
+}
+
+/// Runs one of the commands that the refusal of this deletion quotes.
+async fn follow_refusal(admin: &Admin, deletion: &str, index: usize) -> Result<()> {
+    let refusal = admin.kubectl(deletion).await.expect_err(deletion).to_string();
+    let mut commands = refusal.split('`').filter(|it| it.starts_with("kubectl label"));
+    Ok(admin.bed.shell(commands.nth(index).ok_or(refusal.clone())?).await.map(drop)?)
 }
 
 async fn a_suspended_site_allows_no_eviction(bed: Arc<Bed>) -> TestResult {
@@ -155,7 +173,11 @@ async fn a_size_that_was_never_granted_is_reported_and_can_be_taken_back(bed: Ar
 
 async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) -> TestResult {
     let admin = without_a_budget(&bed).await?;
-    admin.kubectl(&format!("delete pvc data-{MEMBER}-0 --wait=false")).await?;
+    let deletion = format!("delete pvc data-{MEMBER}-0 --wait=false");
+    admin.await_protection().await?;
+    follow_refusal(&admin, &deletion, 0).await?;
+    admin.await_no_protection().await?;
+    admin.kubectl(&deletion).await?;
     wait_condition_contains(&admin, "DisruptionAllowed", &["\"False\"", "was deleted"]).await?;
     let refused = await_eviction_refused(&admin).await;
     // The tests that follow have a site of their own.
@@ -232,4 +254,29 @@ async fn claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted(be
     .await?;
     admin.kubectl("delete garagecluster site-a --timeout=10m").await?;
     prints(&admin, "get pvc -o name", &existing).await
+}
+
+/// The site has no setting, and its volumes cannot move.
+async fn a_drain_of_a_shared_node_ends_and_a_prune_that_begins_with_the_site_erases_nothing(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let admin = on_two_nodes(&bed, "pruned", ["kn-21", "kn-22"], &json!({})).await?;
+    admin.await_protection().await?;
+    admin.run("verify --wait", 0).await?;
+    admin.kubectl("drain kn-21 --ignore-daemonsets --delete-emptydir-data --timeout=5m").await?;
+    assert!(!admin.drains("kn-22").await?);
+
+    let claims = "get pvc -o jsonpath={.items[*].metadata.uid}{.items[*].metadata.deletionTimestamp}";
+    let before = admin.kubectl(claims).await?;
+    admin.kubectl("delete garagecluster site-a --cascade=foreground --timeout=5m").await?;
+    eventually("the deletion begins", async || admin.kubectl("delete namespace pruned --wait=false").await)
+        .await?;
+    admin
+        .kubectl("wait namespace/pruned --for=condition=NamespaceDeletionContentFailure --timeout=5m")
+        .await?;
+    assert_eq!(admin.kubectl(claims).await?, before);
+    for claim in admin.kubectl("get pvc -o name").await?.lines() {
+        follow_refusal(&admin, &format!("delete {claim} --wait=false"), 1).await?;
+    }
+    admin.kubectl("delete pvc --all --timeout=5m").await.map(drop)
 }

@@ -48,7 +48,7 @@ impl Fixture {
         bed.ensure_operator().await?;
         drop(installing);
         let nodes: Vec<String> = (0..members).map(|index| format!("{namespace}-{index}")).collect();
-        let spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
+        let spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "7s"}});
         let mut site =
             Site { namespace: namespace.to_owned(), pools: Vec::new(), spec, ..Site::new(assets::GARAGE) };
         if kind == Kind::Pool {

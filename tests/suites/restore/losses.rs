@@ -61,7 +61,10 @@ impl Fixture {
 
     /// The UIDs of the Pods, and the address of the client Service.
     async fn running(&self) -> Result<[String; 2]> {
-        let pods = self.admin.kubectl("get pods -o jsonpath={.items[*].metadata.uid}").await?;
+        let pods = self
+            .admin
+            .kubectl("get pods -l garage.rajsingh.info/cluster -o jsonpath={.items[*].metadata.uid}")
+            .await?;
         Ok([pods, self.admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?])
     }
 
@@ -96,6 +99,7 @@ impl Fixture {
     pub(crate) async fn lose_kubernetes(&self) -> Result<()> {
         let admin = &self.admin;
         self.follow("What to keep", 0).await?;
+        admin.lift_protection().await?;
         admin.kubectl(&format!("delete namespace {} --timeout=10m", admin.site.namespace)).await?;
         for node in &self.nodes {
             admin

@@ -6984,7 +6984,7 @@ spec:
                     description: Annotations of the Pod.
                     type: object
                   podDisruptionBudget:
-                    description: The PodDisruptionBudget of this tier.
+                    description: Makes drains wait for the site. Without this field they do, unless the site needs every member.
                     properties:
                       enabled:
                         default: true

@@ -138,10 +138,11 @@ fn record_metrics(
 
 /// Keeps a drain waiting while the operator may not follow the site.
 async fn close_budgets(shared: &Shared, live: &Live) -> Result<(), Error> {
-    let pods = shared.stores.pods.of(&live.cluster.namespace().unwrap_or_default(), &live.cluster.name_any());
-    for action in
-        pods.values().filter(|_| shared.settings.pools.manage).filter_map(|pod| eviction::unlabel(pod))
-    {
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    let pods = [&shared.stores.pods, &shared.stores.drain_guards].map(|store| store.of(&namespace, &name));
+    let pods = pods.iter().flat_map(|it| it.values()).filter(|_| shared.settings.pools.manage);
+    let actions: Vec<_> = pods.filter_map(|pod| eviction::unlabel(pod)).collect();
+    for action in actions {
         shared.context.write(&action).await?;
     }
     Ok(())

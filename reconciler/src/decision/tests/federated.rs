@@ -154,7 +154,7 @@ fn a_rollout_waits_for_the_turn_and_leaves_none_of_it_to_a_drain() {
 #[test]
 fn a_vote_for_another_site_stops_drains_even_without_a_budget_in_the_spec() {
     let mut federation = Federation::new();
-    federation.site.edit(&json!({"storage": {"podDisruptionBudget": null}}));
+    federation.site.edit(&json!({"storage": {"podDisruptionBudget": {"enabled": false}}}));
     federation.reconcile();
     assert_eq!(federation.evictable_members(), 3);
     federation.west.turn = Some(Turn::new("theirs", federation.west.reported_at.unwrap()));

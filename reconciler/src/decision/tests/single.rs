@@ -33,7 +33,6 @@ pub(super) fn scene(world: &World) -> Scene {
 
 pub(super) fn caught_up() -> World {
     let mut world = World::settled(true);
-    patch(&mut world, &json!({"spec": {"storage": {"podDisruptionBudget": {}}}}));
     for node in ["kn-1", "kn-2", "kn-3"] {
         world.edit(Kind::Node, node, |it| {
             it["status"]["conditions"] = json!([{"type": "Ready", "status": "True"}]);

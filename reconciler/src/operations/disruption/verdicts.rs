@@ -25,8 +25,10 @@ pub(crate) struct Grounds<'a> {
     pub(crate) clock: Option<&'a str>,
     /// The API server does not store the records.
     pub(crate) is_pruned: bool,
-    /// `spec.storage.podDisruptionBudget` keeps drains waiting.
+    /// `spec.storage.podDisruptionBudget` asks for a budget, which then keeps drains waiting even if the site needs every member.
     pub(crate) has_budget: bool,
+    /// Why drains do not follow the verdict, as a remark.
+    pub(crate) drain_note: &'a str,
 }
 
 /// What the operator has taken on. Part of it follows from [`Verdicts::restart`], which therefore does not depend on it.
@@ -69,7 +71,7 @@ pub(crate) struct Restart {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Eviction {
     Allowed,
-    /// The site cannot spare a member. Only a site that asks for a budget keeps the drain waiting.
+    /// The site cannot spare a member. Only a site that has a budget keeps the drain waiting.
     NoSpareMember,
     /// An operation keeps the drain waiting, on every site.
     Busy,
@@ -115,7 +117,7 @@ pub(crate) fn verdicts(grounds: &Grounds<'_>, commitments: &Commitments<'_>) -> 
 const PRUNED: &str = "the API server does not store the status fields that this condition needs; install the CRDs of this release";
 
 const BLOCKED_DRAINS: &str = "; spec.storage.podDisruptionBudget therefore blocks every drain: delete the member's Pod when \
-                              clients can tolerate an interruption, or disable the budget";
+                              clients can tolerate an interruption, or remove that field";
 
 fn unmet(why: String) -> Condition {
     Condition::no(Reason::PreconditionsNotMet, why)
@@ -144,5 +146,5 @@ fn with_remarks(answer: Condition, grounds: &Grounds<'_>, commitments: &Commitme
     let proof = commitments.awaits_proof.map(|it| {
         format!("; evictions wait until the proof for {} has completed, or you cancel that", it.word())
     });
-    Condition { message: answer.message + remark + &proof.unwrap_or_default(), ..answer }
+    Condition { message: answer.message + remark + grounds.drain_note + &proof.unwrap_or_default(), ..answer }
 }

@@ -107,8 +107,6 @@ pub(crate) struct Site {
     pub(crate) has_default_snapshots: bool,
     /// `network.service`.
     pub service: ServiceInput,
-    /// `storage.podDisruptionBudget`, where enabled: `minAvailable`, `maxUnavailable`.
-    pub disruption_budget: Option<(Option<Value>, Option<Value>)>,
     /// Where the secrets come from.
     pub secrets: SecretSources,
 }

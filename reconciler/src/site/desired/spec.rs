@@ -173,18 +173,12 @@ pub(crate) fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Sit
         toml,
         has_default_snapshots: false,
         service: service(spec),
-        disruption_budget: disruption_budget(spec),
         secrets: secret_sources(spec),
         id,
     })
 }
 
-/// `minAvailable` and `maxUnavailable` of `storage.podDisruptionBudget`; `None` if it is off.
-pub(crate) fn disruption_budget(spec: &GarageClusterSpec) -> Option<(Option<Value>, Option<Value>)> {
-    budget_limits(spec.storage.as_ref()?.pod_disruption_budget.as_ref())
-}
-
-/// The same for the budget of either tier.
+/// `minAvailable` and `maxUnavailable` of a tier's `podDisruptionBudget`; `None` unless that asks for a budget.
 pub(crate) fn budget_limits(
     budget: Option<&PodDisruptionBudgetSpec>,
 ) -> Option<(Option<Value>, Option<Value>)> {

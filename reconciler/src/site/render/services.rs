@@ -79,14 +79,6 @@ pub(crate) fn headless(site: &Site) -> Object {
     )
 }
 
-/// The disruption budget for this many members if `storage.podDisruptionBudget` is enabled, or why it is invalid (N18). It
-/// always uses an integer `minAvailable`, because Kubernetes supports neither a percentage nor `maxUnavailable` for a
-/// DaemonSet's Pods.
-pub(crate) fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
-    let fewest = fewest_available(site.disruption_budget.as_ref()?, members);
-    Some(fewest.map(|fewest| budget(&site.id, &site.id.name, fewest)))
-}
-
 /// N71: how many of so many members a budget keeps available. That is what its `minAvailable` or `maxUnavailable` says, and at
 /// least all but one, because the quorum does not survive more.
 pub(crate) fn fewest_available(
@@ -113,7 +105,8 @@ fn share(field: &str, value: &Value, members: usize) -> Result<usize, String> {
     })
 }
 
-/// A budget that keeps so many of the site's storage Pods available.
+/// A budget that keeps so many of the site's storage Pods available. Kubernetes supports neither a percentage nor `maxUnavailable` for
+/// the Pods of a pool or their guards.
 pub(crate) fn budget(id: &ClusterId, name: &str, fewest: usize) -> Object {
     Object::new(
         Kind::PodDisruptionBudget,

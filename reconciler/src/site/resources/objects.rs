@@ -65,23 +65,6 @@ fn follow_running_ports(service: &mut Object, kubernetes: &KubernetesView) {
     }
 }
 
-/// Plans the disruption budget of a site that has only pools, with so many members.
-pub(crate) fn budget(
-    site: &Site,
-    members: usize,
-    kubernetes: &KubernetesView,
-    actions: &mut Vec<Action>,
-    problems: &mut Vec<Problem>,
-) {
-    let found = kubernetes.disruption_budgets.get(&site.id.name);
-    let found = found.and_then(|found| serde_json::to_value(found.as_ref()).ok());
-    match (services::disruption_budget(site, members), found) {
-        (Some(Ok(wanted)), found) => actions.extend(reconcile(&site.id, wanted, found, problems)),
-        (Some(Err(why)), _) => problems.push(Problem::new(PoolsReason::ConfigurationInvalid, why)),
-        (None, _) => actions.extend(delete_budget(&site.id, kubernetes, &site.id.name)),
-    }
-}
-
 /// Deletes a budget of this cluster, if it exists.
 pub(crate) fn delete_budget(cluster: &ClusterId, kubernetes: &KubernetesView, name: &str) -> Option<Action> {
     let budget = kubernetes.disruption_budgets.get(name)?;

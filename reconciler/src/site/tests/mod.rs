@@ -3,6 +3,7 @@
 mod clients;
 mod crash;
 mod disks;
+mod drains;
 mod external_changes;
 mod extras;
 mod guards;

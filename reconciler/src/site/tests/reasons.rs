@@ -453,58 +453,13 @@ fn an_object_of_somebody_else_under_our_name_is_not_overwritten() {
 #[test]
 fn a_selector_that_somebody_narrowed_is_set_back() {
     let mut world = site();
-    world.edit(Kind::GarageCluster, "site-a", |c| {
-        c["spec"]["storage"]["podDisruptionBudget"] = json!({"enabled": true});
-    });
-    world.settle();
     let selector = |world: &World, kind, name| world.get(kind, name).unwrap()["spec"]["selector"].clone();
-    for (kind, name) in
-        [(Kind::Service, "site-a"), (Kind::Service, "site-a-headless"), (Kind::PodDisruptionBudget, "site-a")]
-    {
+    for (kind, name) in [(Kind::Service, "site-a"), (Kind::Service, "site-a-headless")] {
         let before = selector(&world, kind, name);
-        world.edit(kind, name, |object| {
-            let selector = &mut object["spec"]["selector"];
-            let labels = if kind == Kind::Service { selector } else { &mut selector["matchLabels"] };
-            labels["astray"] = json!("yes");
-        });
+        world.edit(kind, name, |object| object["spec"]["selector"]["astray"] = json!("yes"));
         world.settle();
         assert_eq!(selector(&world, kind, name), before, "{kind:?} {name}");
     }
-}
-
-/// Kubernetes supports no other form for a DaemonSet's Pods, and would report `SyncFailed` forever.
-#[test]
-fn a_disruption_budget_is_a_whole_number_of_members_that_must_stay() {
-    let mut world = site();
-    for (asked, fewest) in [
-        (json!({}), 2),
-        (json!({"maxUnavailable": 1}), 2),
-        (json!({"maxUnavailable": "34%"}), 2),
-        (json!({"minAvailable": "50%"}), 2),
-        (json!({"minAvailable": 1}), 2),
-        (json!({"minAvailable": 3}), 3),
-    ] {
-        world.edit(Kind::GarageCluster, "site-a", |c| {
-            c["spec"]["storage"]["podDisruptionBudget"] = asked.clone();
-        });
-        world.settle();
-        let budget = &world.get(Kind::PodDisruptionBudget, "site-a").unwrap()["spec"];
-        assert_eq!(
-            (&budget["minAvailable"], &budget["maxUnavailable"]),
-            (&json!(fewest), &json!(null)),
-            "{asked}"
-        );
-        // As an older release made it.
-        world.edit(Kind::PodDisruptionBudget, "site-a", |budget| {
-            budget["spec"].as_object_mut().unwrap().remove("minAvailable");
-            budget["spec"]["maxUnavailable"] = 1.into();
-        });
-    }
-    world.edit(Kind::GarageCluster, "site-a", |c| {
-        c["spec"]["storage"]["podDisruptionBudget"] = json!({"minAvailable": "most"});
-    });
-    world.settle();
-    shows(&world, PoolsReason::ConfigurationInvalid, &["podDisruptionBudget.minAvailable", "most", "50%"]);
 }
 
 #[test]

@@ -112,6 +112,8 @@ pub(crate) struct Stores {
     pub services: Index<Service>,
     /// PodDisruptionBudgets with that label.
     pub disruption_budgets: Index<PodDisruptionBudget>,
+    /// Pods with the label `garage.rajsingh.info/drain-guard`.
+    pub drain_guards: Index<Pod>,
 }
 
 /// A Node's `Ready` condition, which its kubelet or the node controller writes.
@@ -177,6 +179,12 @@ pub(crate) fn start(
             wakes.clone(),
             |_| (),
         ),
+        // They are of no use without the budgets.
+        drain_guards: if kinds.contains(&Watched::of::<PodDisruptionBudget>()) {
+            watch_by(label::DRAIN_GUARD, client, namespace, "guard Pods", tasks, wakes.clone(), |_| ())
+        } else {
+            Index::unwatched()
+        },
     };
     let writer = Writer::default();
     let clusters = writer.as_reader();
@@ -255,15 +263,37 @@ where
     if !kinds.contains(&Watched::of::<K>()) {
         return Index::unwatched();
     }
+    watch_by(label::CLUSTER, client, namespace, kind, tasks, wakes, also)
+}
+
+/// Watches the objects that have the name of their cluster in this label.
+fn watch_by<K>(
+    label: &'static str,
+    client: &Client,
+    namespace: Option<&str>,
+    kind: &'static str,
+    tasks: &mut Tasks,
+    wakes: mpsc::Sender<Wake>,
+    also: impl Fn(&watcher::Event<K>) + Send + 'static,
+) -> Index<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned
+        + Send
+        + Sync
+        + 'static,
+{
     let index = Index::default();
-    let events = indexed(listed(api::<K>(client, namespace), label::CLUSTER), &index, |object: &K| {
-        let cluster = object.labels().get(label::CLUSTER).cloned();
+    let events = indexed(listed(api::<K>(client, namespace), label), &index, move |object: &K| {
+        let cluster = object.labels().get(label).cloned();
         let whose = cluster.map_or(Owner::Unowned, |cluster| Owner::Of(cluster, object.clone()));
         Entry { key: key(object), whose }
     });
     let events = events.inspect_ok(also);
-    tasks.spawn(pump(events, kind, wakes, |object: &K| {
-        let mut cluster = ObjectRef::new(object.labels().get(label::CLUSTER)?);
+    tasks.spawn(pump(events, kind, wakes, move |object: &K| {
+        let mut cluster = ObjectRef::new(object.labels().get(label)?);
         cluster.namespace = object.namespace();
         // Every field of these objects affects a reconcile, including the status.
         Some((Wake::Cluster(cluster), hash(&(object.uid(), object.resource_version()))))
@@ -301,10 +331,10 @@ where
 fn indexed<T: Send + 'static, K: Send + Sync + 'static>(
     events: Events<T>,
     index: &Index<K>,
-    read: fn(&T) -> Entry<K>,
+    read: impl Fn(&T) -> Entry<K> + Send + 'static,
 ) -> Events<T> {
     let index = index.clone();
-    events.inspect_ok(move |event| index.take(event, read)).boxed()
+    events.inspect_ok(move |event| index.take(event, &read)).boxed()
 }
 
 /// Triggers a reconcile for every object whose fingerprint changed. Returns only if the watch ends.
@@ -312,7 +342,7 @@ async fn pump<K>(
     events: impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send,
     kind: &'static str,
     wakes: mpsc::Sender<Wake>,
-    fingerprint: fn(&K) -> Option<(Wake, u64)>,
+    fingerprint: impl Fn(&K) -> Option<(Wake, u64)>,
 ) -> &'static str
 where
     K: Resource<DynamicType = ()> + Send,
@@ -429,6 +459,7 @@ pub(crate) async fn filled(
         one("GarageClusters", &mut clusters.boxed()).await?;
         one("GarageNodes", &mut stores.garage_nodes.filled().boxed()).await?;
         one("Pods", &mut stores.pods.filled().boxed()).await?;
+        one("guard Pods", &mut stores.drain_guards.filled().boxed()).await?;
         one("Nodes", &mut stores.nodes.filled().boxed()).await?;
         one("DaemonSets", &mut stores.daemon_sets.filled().boxed()).await?;
         one("StatefulSets", &mut stores.stateful_sets.filled().boxed()).await?;

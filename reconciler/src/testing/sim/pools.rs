@@ -218,6 +218,8 @@ impl World {
 
     /// Kubernetes as a reconcile sees it.
     pub(crate) fn kubernetes(&self) -> KubernetesView {
+        let (guards, pods): (BTreeMap<String, Arc<k8s_openapi::api::core::v1::Pod>>, _) =
+            self.map(Kind::Pod).into_iter().partition(|(name, _)| name.contains("-drain-guard-"));
         KubernetesView {
             unread: None,
             ended_pods: Arc::default(),
@@ -227,7 +229,8 @@ impl World {
                 self.map(Kind::GarageCluster).remove(&self.name).unwrap(),
             ),
             garage_nodes: Some(Arc::new(self.map(Kind::GarageNode))),
-            pods: self.map(Kind::Pod).into_values().collect(),
+            pods: pods.into_values().collect(),
+            drain_guards: Arc::new(guards),
             nodes: Arc::new(self.map(Kind::Node)),
             daemon_sets: Arc::new(self.map(Kind::DaemonSet)),
             stateful_sets: Arc::new(self.map(Kind::StatefulSet)),
@@ -282,7 +285,9 @@ impl World {
     pub(crate) fn running(&self) -> Vec<(String, NodeId)> {
         self.of(Kind::Pod)
             .into_iter()
-            .filter(|pod| pod["status"]["phase"] == "Running")
+            .filter(|pod| {
+                pod["status"]["phase"] == "Running" && pod["spec"]["containers"][0]["name"] != "guard"
+            })
             .filter_map(|pod| {
                 let node = pod["spec"]["nodeName"].as_str()?;
                 Some((node.to_owned(), self.disks.get(node)?.id))

@@ -270,6 +270,11 @@ impl World {
 
 /// The number of Pods that could be evicted next, as the eviction API decides it.
 pub(crate) fn evictable(world: &World) -> usize {
+    evictable_among(world, |_| true)
+}
+
+/// The same among some of the Pods.
+pub(crate) fn evictable_among(world: &World, counts: impl Fn(&Pod) -> bool) -> usize {
     let pods = world.map::<Pod>(Kind::Pod);
     let budgets = world.map::<PodDisruptionBudget>(Kind::PodDisruptionBudget);
     let allows = |budget: &PodDisruptionBudget, pod: &Pod| {
@@ -279,5 +284,5 @@ pub(crate) fn evictable(world: &World) -> usize {
         let healthy = pods.values().filter(|pod| selector.matches(pod.labels())).count();
         !selector.matches(pod.labels()) || healthy > usize::try_from(fewest).unwrap()
     };
-    pods.values().filter(|pod| budgets.values().all(|budget| allows(budget, pod))).count()
+    pods.values().filter(|pod| counts(pod) && budgets.values().all(|budget| allows(budget, pod))).count()
 }

@@ -1,7 +1,7 @@
 //! Actions that take a budget or the plugin at its word.
 
 use super::super::invariants::Invariant;
-use super::super::plan::Pick;
+use super::super::plan::{Pick, Trait};
 use super::super::world::{MINUTE, World};
 use super::{Action, any, claims};
 use crate::error::{Error, Result};
@@ -12,10 +12,12 @@ pub(super) const ALL: &[Action] = &[
     action!("restart-if-allowed", any, restart_if_allowed),
 ];
 
-/// A drain that a budget lets through is safe. Without a budget in the spec, the manual promises that only during a hold.
+/// A drain that a budget lets through is safe. With the budget off, or a site that cannot spare the Node, the manual promises that only
+/// during a hold.
 async fn drain_node(world: &mut World, node: &str) -> Result<bool> {
     world.await_notice().await;
-    let is_guarded = world.spec("/storage/podDisruptionBudget/enabled") == true
+    let has_spare_node = ![Trait::Single, Trait::Crowded].into_iter().any(|it| world.shape.has(it));
+    let is_guarded = world.spec("/storage/podDisruptionBudget/enabled").as_bool().unwrap_or(has_spare_node)
         || ["Stopped", "SafeToService"].contains(&world.reason("NodeLocalOutOfService").await?.as_str());
     if world.is_operator_down() || !is_guarded {
         world.clients()?.force();

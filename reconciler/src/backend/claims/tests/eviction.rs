@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 use crate::site::resources::eviction::State;
-use crate::testing::sim::reconcile::evictable;
+use crate::testing::sim::reconcile::{evictable, evictable_among};
 
 fn reconcile(world: &mut World, state: State, is_busy: bool) {
     let due = |world: &World| world.plan().eviction.unwrap().plan(&world.kubernetes(), state, is_busy);
@@ -23,6 +23,10 @@ fn with_budget(budget: Value) -> World {
     world
 }
 
+fn off() -> Value {
+    json!({ "enabled": false })
+}
+
 /// Kubernetes alone brings the Pod back.
 fn evict(world: &mut World, pod: &str) {
     world.remove(Kind::Pod, pod);
@@ -31,7 +35,7 @@ fn evict(world: &mut World, pod: &str) {
 
 #[test]
 fn after_one_eviction_no_other_is_allowed_until_the_operator_says_that_the_member_has_caught_up() {
-    for budget in [json!({}), json!({ "maxUnavailable": 2 }), json!({ "minAvailable": "34%" })] {
+    for budget in [Value::Null, json!({}), json!({ "maxUnavailable": 2 }), json!({ "minAvailable": "34%" })] {
         let mut world = with_budget(budget);
         reconcile(&mut world, State::Whole, false);
         assert_eq!(evictable(&world), 3);
@@ -78,7 +82,7 @@ fn a_site_that_needs_every_member_blocks_drains_only_if_it_has_a_budget() {
 
 #[test]
 fn a_site_without_a_layout_allows_what_its_spec_allows() {
-    for (budget, expected) in [(json!({}), 3), (json!({ "minAvailable": 3 }), 0)] {
+    for (budget, expected) in [(Value::Null, 3), (json!({}), 3), (json!({ "minAvailable": 3 }), 0)] {
         let mut world = World::on_claims(&NODES);
         edit(&mut world, |spec| {
             spec["layoutManagement"] = json!({ "autoApply": false });
@@ -147,7 +151,7 @@ fn an_invalid_spec_neither_raises_the_allowance_nor_keeps_the_budget_closed() {
 
 #[test]
 fn an_operation_blocks_evictions_on_a_site_without_a_budget_whose_spec_is_invalid() {
-    let mut world = settled();
+    let mut world = with_budget(off());
     edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
     reconcile(&mut world, State::Behind, true);
     assert_eq!(evictable(&world), 0);
@@ -159,7 +163,7 @@ fn no_member_is_evicted_while_one_could_not_start_again() {
         |world| world.remove(Kind::Secret, "site-a-rpc-secret"),
         |world| delete_claim(world, "data-site-a-storage-1-0"),
     ];
-    for (fault, budget) in faults.into_iter().flat_map(|it| [(it, Value::Null), (it, json!({}))]) {
+    for (fault, budget) in faults.into_iter().flat_map(|it| [(it, off()), (it, Value::Null)]) {
         let mut world = with_budget(budget);
         reconcile(&mut world, State::Whole, false);
         fault(&mut world);
@@ -200,11 +204,48 @@ fn a_member_without_a_role_does_not_count_as_a_spare_one() {
 
 #[test]
 fn a_failed_read_removes_no_budget() {
-    let mut world = settled();
+    let mut world = with_budget(off());
     world.remove(Kind::Secret, "site-a-rpc-secret");
     reconcile(&mut world, State::Whole, false);
     let mut observation = world.observe();
     observation.kubernetes.unread = Some("Secret site-a-admin could not be read".to_owned());
     let guard = world.plan_on(&observation).eviction.unwrap();
     assert_eq!((evictable(&world), guard.plan(&observation.kubernetes, State::Behind, false)), (0, vec![]));
+}
+
+#[test]
+fn a_site_that_opts_out_lets_a_drain_pass_while_it_catches_up() {
+    let mut world = settled();
+    reconcile(&mut world, State::Behind, false);
+    assert_eq!(evictable(&world), 0);
+    edit(&mut world, |spec| spec["storage"]["podDisruptionBudget"] = off());
+    reconcile(&mut world, State::Behind, false);
+    assert_eq!((evictable(&world), world.of(Kind::PodDisruptionBudget).len()), (3, 0));
+}
+
+#[test]
+fn by_default_a_drain_does_not_wait_for_a_member_that_can_return_only_to_the_same_node() {
+    let second =
+        |pod: &k8s_openapi::api::core::v1::Pod| pod.metadata.name.as_deref() == Some("site-a-storage-1-0");
+    for (budget, is_cordoned, is_third_up, is_busy, expected) in [
+        (Value::Null, true, true, false, 1),
+        (json!({}), true, true, false, 0),
+        (Value::Null, false, true, false, 0),
+        (Value::Null, true, false, false, 0),
+        (Value::Null, true, true, true, 0),
+    ] {
+        let mut world = with_budget(budget);
+        reconcile(&mut world, State::Whole, false);
+        world.edit(Kind::Node, "kn-2", |it| it["spec"] = json!({ "unschedulable": is_cordoned }));
+        world.edit(Kind::GarageNode, FIRST, |it| it["status"]["kubernetesNode"] = "kn-2".into());
+        world.edit(Kind::Pod, "site-a-storage-0-0", |it| {
+            it["spec"]["nodeName"] = Value::Null;
+            it["status"] = json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": "Unschedulable" }] });
+        });
+        if !is_third_up {
+            world.edit(Kind::Pod, "site-a-storage-2-0", |it| it["status"]["conditions"] = json!([]));
+        }
+        reconcile(&mut world, State::Behind, is_busy);
+        assert_eq!((evictable_among(&world, second), evictable(&world)), (expected, expected));
+    }
 }

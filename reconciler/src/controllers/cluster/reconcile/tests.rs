@@ -168,6 +168,7 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
             config_maps: Index::default(),
             services: Index::default(),
             disruption_budgets: Index::default(),
+            drain_guards: Index::default(),
         },
         settings: Settings {
             pools: site::Settings { manage, ..site::Settings::default() },

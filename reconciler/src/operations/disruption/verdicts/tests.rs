@@ -79,6 +79,6 @@ fn nobody_is_advised_to_get_around_the_budget_while_data_moves() {
         let open = Stored::new(&cluster, []).activities();
         let answer =
             verdicts(&grounds, &Commitments { open: &open, ..Commitments::default() }).machine.unwrap();
-        assert_eq!(answer.message.contains("disable the budget"), is_advised, "{answer:?}");
+        assert_eq!(answer.message.contains("remove that field"), is_advised, "{answer:?}");
     }
 }

@@ -81,7 +81,7 @@ fn a_running_member_is_stopped_only_after_the_budget_was_seen_closed() {
     let mut world = World::on(Backend::Claims);
     world.turn_to(Phase::Deactivating);
     for _ in 0..3 {
-        world.kube.remove(Kind::PodDisruptionBudget, "site-a-maintenance");
+        world.kube.objects.retain(|target, _| target.kind != Kind::PodDisruptionBudget);
         world.now += 60;
         assert_eq!(world.reconcile().actions, []);
     }
