@@ -110,6 +110,8 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
     spec["metadata"]["uid"] = json!(format!("2b7c9e10-4d3f-4a6b-8c21-{cluster:012}"));
     spec["spec"]["storage"]["nodeLocalPools"][0]["selector"]["matchLabels"] = json!({ "site": name });
     spec["spec"]["admin"]["bindPort"] = json!(port);
+    // This API server takes no write but that of a status, so the budgets could not follow the site.
+    spec["spec"]["storage"]["podDisruptionBudget"] = json!({"enabled": false});
     let names: Vec<String> = (0..nodes).map(|n| format!("kn-{cluster}-{n:03}")).collect();
     let mut world = World::with(spec, &names.iter().map(String::as_str).collect::<Vec<_>>());
     world.settle();
