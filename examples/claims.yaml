@@ -10,8 +10,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  # The next member may stop a few minutes after a restart, instead of 23. See docs/src/reboots.md for the price.
-  catchUp: Evidence
   storage:
     replicas: 3
     # You can raise a size later, but you cannot lower it. Another class needs new claims for every member.
@@ -22,9 +20,6 @@ spec:
     data:
       size: 5Gi
       storageClassName: local
-    # A drain waits until the member that was down last has caught up.
-    podDisruptionBudget:
-      enabled: true
     # These settings meet the Pod Security level restricted.
     securityContext:
       runAsNonRoot: true

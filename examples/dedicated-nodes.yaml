@@ -11,8 +11,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  # The next member may stop a few minutes after a restart, instead of 23. See docs/src/reboots.md for the price.
-  catchUp: Evidence
   # Choose the engine now: changing it later takes manual work on every member.
   database:
     engine: sqlite

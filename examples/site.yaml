@@ -10,8 +10,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  # The next member may stop a few minutes after a restart, instead of 23. See docs/src/reboots.md for the price.
-  catchUp: Evidence
   storage:
     # The default, 3, would add three members on PersistentVolumeClaims.
     replicas: 0

@@ -36,7 +36,7 @@ fn a_site_written_for_the_full_operator_is_read() {
     assert_eq!(spec.consistency_mode(), ConsistencyMode::Degraded);
     assert_eq!(spec.site_role(), Some(SiteRole::Follower));
     assert!(spec.verifies_on_topology_change() && !spec.is_suspended());
-    assert_eq!(spec.network.as_ref().unwrap().effective_rpc_timeout().unwrap().as_secs(), 90);
+    assert_eq!(spec.rpc_timeout().unwrap().unwrap().as_secs(), 90);
     let [pool] = spec.node_local_pools() else { panic!("one pool") };
     assert_eq!(pool.capacity.bytes(), Ok(2 << 40));
     assert_eq!(pool.metadata.effective_type(), HostPathType::Directory);
@@ -60,7 +60,7 @@ fn what_a_spec_does_not_say_is_not_zero() {
     let cluster: GarageCluster = read(json!({ "metadata": {}, "spec": { "storage": {}, "network": {} } }));
     assert_eq!(cluster.spec.replication_factor(), 3);
     assert_eq!(cluster.spec.storage.as_ref().unwrap().effective_replicas(), 3);
-    assert_eq!(cluster.spec.network.as_ref().unwrap().effective_rpc_timeout().unwrap().as_secs(), 300);
+    assert_eq!(cluster.spec.rpc_timeout().unwrap().unwrap().as_secs(), 60);
     assert_eq!(cluster.spec.consistency_mode(), ConsistencyMode::Consistent);
 }
 
@@ -68,7 +68,7 @@ fn what_a_spec_does_not_say_is_not_zero() {
 fn an_unreadable_timeout_is_an_error_and_never_the_default() {
     let cluster: GarageCluster =
         read(json!({ "metadata": {}, "spec": { "network": { "rpcTimeout": "soon" } } }));
-    assert!(cluster.spec.network.unwrap().effective_rpc_timeout().unwrap_err().to_string().contains("soon"));
+    assert!(cluster.spec.rpc_timeout().unwrap_err().to_string().contains("soon"));
 }
 
 #[test]

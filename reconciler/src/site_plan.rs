@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::reports::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
+use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::spec::ReplicationSpec;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -27,7 +28,7 @@ use crate::site::resources::{admin_token, clients, eviction, foreign_service, ow
 use crate::site::runtime::connect::{self, Apart};
 use crate::site::runtime::{disk_check, layout, lifecycle_guard, speed, workers};
 use crate::site::updates::{
-    adoption, factor_change, rollout_facts, running_config, snapshot_default, tokens, upgrade,
+    adoption, factor_change, rollout_facts, rpc_timeout, running_config, snapshot_default, tokens, upgrade,
 };
 use crate::site::{Input, Settings, SitePlan};
 
@@ -70,6 +71,9 @@ pub(crate) fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
         rolling.tokens = tokens;
     }
     step.running = running_config::observe(kubernetes);
+    if let Some(running) = &mut step.running {
+        running.rpc_timeout = Some(rpc_timeout::observe(kubernetes, Time::new(now)));
+    }
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
         step.obstacle = restart::of_site(kubernetes, |_| false);

@@ -1,6 +1,7 @@
 //! How long a proof or a restart takes, by the site's waits and its current number of blocks. Pure.
 
 use holdfast_crds::reports::disruption::DisruptionPhase;
+use holdfast_crds::reports::running::RpcTimeout;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::spec::{CatchUp, ConsistencyMode};
 use holdfast_reconciler::operations::proof::Timings;
@@ -14,8 +15,8 @@ use crate::request::running_proof;
 /// The blocks that a node scans in a second, and those that it then checks, in `docs/src/benchmarks.md`.
 const SCANS_PER_SECOND: i64 = 4000;
 const CHECKS_PER_SECOND: i64 = 2500;
-/// The seconds from the deletion of one Pod of a rollout to that of the next, on evidence.
-const RESTART_ON_EVIDENCE: i64 = 180;
+/// The seconds from the deletion of one Pod of a rollout to that of the next, on evidence and apart from two RPC timeouts.
+const RESTART_ON_EVIDENCE: i64 = 120;
 
 /// The two parts of a proof, in seconds.
 #[derive(Debug, Clone, Copy)]
@@ -53,7 +54,7 @@ impl Proof {
                 .is_some_and(|it| it.phase < DisruptionPhase::Fetching)
             || site.cluster.removal_under_way().is_some()
             || site.cluster.factor_change_under_way().is_some();
-        let may_end_early = site.cluster.spec.catch_up == Some(CatchUp::Evidence) && !needs_timer;
+        let may_end_early = site.cluster.spec.catch_up() == CatchUp::Evidence && !needs_timer;
         let checks = blocks / CHECKS_PER_SECOND;
         let by_timers = checks.max(timer + comparison);
         Self {
@@ -93,11 +94,16 @@ impl Proof {
     }
 }
 
+/// The longest RPC timeout that the members run with, or that the spec gives them, in seconds.
+fn rpc_timeout(site: &Site) -> i64 {
+    let running = site.cluster.status.as_ref().and_then(|it| it.running_config.as_ref()?.rpc_timeout);
+    let asked =
+        site.cluster.spec.rpc_timeout().ok().flatten().and_then(|it| i64::try_from(it.as_secs()).ok());
+    asked.unwrap_or(RpcTimeout::OF_GARAGE.seconds).max(running.map_or(0, RpcTimeout::longest))
+}
+
 fn quiet_period(site: &Site) -> i64 {
-    let timings = Timings::default();
-    let timeout = site.cluster.spec.network.as_ref().and_then(|network| network.effective_rpc_timeout().ok());
-    timings
-        .quiet_period(timeout.and_then(|it| i64::try_from(it.as_secs()).ok()).unwrap_or(timings.rpc_timeout))
+    Timings::default().quiet_period(rpc_timeout(site))
 }
 
 fn is_federated(site: &Site) -> bool {
@@ -128,13 +134,13 @@ pub(crate) fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
             site.cluster.renewed_member()?;
             let timings = Timings::default();
             let by_timers = about(timings.leaves + timings.anti_entropy + quiet_period(site));
-            let has_evidence = site.cluster.spec.catch_up == Some(CatchUp::Evidence)
+            let has_evidence = site.cluster.spec.catch_up() == CatchUp::Evidence
                 && !is_federated(site)
                 && site.cluster.spec.consistency_mode() == ConsistencyMode::Consistent;
             Some(if has_evidence {
                 format!(
                     "Each member takes {}, or {by_timers} if one table sync is not enough\n",
-                    about(RESTART_ON_EVIDENCE)
+                    about(RESTART_ON_EVIDENCE + 2 * rpc_timeout(site))
                 )
             } else {
                 format!("Each member takes {by_timers}\n")

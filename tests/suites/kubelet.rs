@@ -74,7 +74,7 @@ pub(crate) fn suite() -> Suite {
 
 async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
     let mut site = Site::new(assets::GARAGE);
-    // A proof waits for two RPC timeouts, which are 300 s by default.
+    // A proof waits for two RPC timeouts, which are 60 s by default.
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
     let pool = &site.pools[0];
     let disks = [(pool.metadata(), pool.metadata_size), (pool.data(), pool.data_size)];

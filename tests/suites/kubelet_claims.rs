@@ -160,7 +160,7 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let address = admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?;
     let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
 
-    // A proof waits for two RPC timeouts, which are 300 s by default. All members get a shorter one at once.
+    // A proof waits for two RPC timeouts, which are 60 s by default. All members get a shorter one at once.
     let (network, storage) = (
         json!({"rpcTimeout": "10s"}),
         json!({"resources": {"requests": {"cpu": CPU}, "limits": {"memory": "1Gi"}}}),
@@ -215,7 +215,8 @@ async fn a_mistyped_image_permits_no_drain(_: Arc<Bed>) -> TestResult {
 
 async fn two_nodes_are_drained_and_rebooted_in_a_row_under_writes(_: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
-    reboots::in_a_row(&scenario.admin, &scenario.nodes, &["kn-2", "kn-3"], "15m").await?;
+    let outages = [("kn-2", reboots::Writes::Continuous), ("kn-3", reboots::Writes::Single)];
+    reboots::in_a_row(&scenario.admin, &scenario.nodes, &outages, "15m").await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

@@ -272,8 +272,7 @@ pub(crate) async fn on_own_nodes(
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let spec =
-        json!({"network": {"rpcTimeout": "10s"}, "storage": {"podDisruptionBudget": {"enabled": false}}});
+    let spec = json!({"network": {"rpcTimeout": "10s"}, "catchUp": "Timers", "storage": {"podDisruptionBudget": {"enabled": false}}});
     let site = on_own_nodes(&bed, "on-claims", assets::earlier_garage(), spec).await?;
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
@@ -293,7 +292,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     tokio::try_join!(restarted_one_at_a_time(&bed, &site, &new), eviction_is_refused)?;
     rolled_out(&bed, &site).await?;
     assert_eq!(client.end(&bed, &site).await?, [""; 0], "requests failed");
-    assert_eq!(site.launches(&bed)?.tables, 0, "a table sync was launched without spec.catchUp");
+    assert_eq!(site.launches(&bed)?.tables, 0, "a table sync was launched with spec.catchUp: Timers");
     only_the_new_token_works(&bed, &site, token).await?;
     for node in &site.claim_nodes {
         let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));
@@ -307,7 +306,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
 /// Git has the request of an earlier restart, and its tool restores that value in the middle of this one.
 async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: Arc<Bed>) -> TestResult {
     const REQUEST: &str = "garage.rajsingh.info/restart-at";
-    let spec = json!({"network": {"rpcTimeout": "10s"}, "catchUp": "Evidence"});
+    let spec = json!({"network": {"rpcTimeout": "10s"}});
     let site = on_own_nodes(&bed, "restarted", assets::GARAGE, spec).await?;
     let mut in_git = site.garage_cluster();
     in_git["metadata"]["annotations"] = json!({REQUEST: "2020-01-01T00:00:00Z"});

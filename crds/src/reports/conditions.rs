@@ -700,7 +700,7 @@ reasons! {
     DisruptionReason {
         /// True: every storage node is up and has what the others have.
         AllCaughtUp,
-        /// True, with `spec.catchUp: Evidence`: the tables are synced, and every object is readable without any one node.
+        /// True: the tables are synced, and every node has fetched the blocks that it missed.
         QuorumIntact,
         /// False: without any one node the site does not serve all reads and writes.
         NoSpareNode,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::names::annotation::cluster::RAISE_FACTOR;
 use crate::operations::factor::FactorRequest;
+use crate::reports::status::Time;
 use crate::resources::spec::ReplicationSpec;
 
 /// The settings that the members run with.
@@ -20,6 +21,62 @@ pub struct RunningConfig {
     pub replication_factor: i64,
     /// Every consistency mode that a member runs with.
     pub consistency_modes: Vec<String>,
+    /// The longest RPC timeout of any member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rpc_timeout: Option<RpcTimeout>,
+}
+
+/// The longest RPC timeout of any member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RpcTimeout {
+    /// Its length.
+    pub seconds: i64,
+    /// A longer one, whose block checks may still be queued.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<EarlierTimeout>,
+}
+
+/// A longer one, whose block checks may still be queued.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierTimeout {
+    /// Its length.
+    pub seconds: i64,
+    /// When the last of those checks is due.
+    pub until: Time,
+}
+
+impl RpcTimeout {
+    /// That of a Garage whose configuration sets none.
+    pub const OF_GARAGE: Self = Self::new(300);
+
+    /// A timeout that has always applied.
+    pub const fn new(seconds: i64) -> Self {
+        Self { seconds, earlier: None }
+    }
+
+    /// N169: the record after an observation in which the longest timeout was `seconds`. A queued check keeps its time across a restart.
+    #[must_use]
+    pub fn follow(self, seconds: i64, now: Time) -> Self {
+        let ended = (seconds < self.seconds)
+            .then(|| EarlierTimeout { seconds: self.seconds, until: now.plus_seconds(2 * self.seconds) });
+        let open = self.earlier.into_iter().filter(|it| it.until > now).chain(ended);
+        let earlier = open
+            .reduce(|a, b| EarlierTimeout { seconds: a.seconds.max(b.seconds), until: a.until.max(b.until) });
+        Self { seconds, earlier }
+    }
+
+    /// The longest timeout with which a check that is still queued may have been scheduled.
+    pub fn longest(self) -> i64 {
+        self.earlier.map_or(self.seconds, |it| it.seconds.max(self.seconds))
+    }
+
+    /// G13: when the checks of all block references that had arrived at this time are due.
+    pub fn checks_due(self, arrived_at: Time) -> Time {
+        let due = arrived_at.plus_seconds(2 * self.seconds);
+        self.earlier.map_or(due, |it| it.until.max(due))
+    }
 }
 
 /// A difference between the spec and a setting that cannot be changed one member at a time.

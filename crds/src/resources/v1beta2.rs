@@ -6,6 +6,8 @@
 //! ([`Evidence::unrecognized`](crate::reports::status::Evidence)), and another operator's `storageDrain`, `storageRollout` and
 //! `factorMigration` accept any JSON.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::CustomResource;
@@ -21,7 +23,7 @@ use crate::reports::status::{NodeLocalService, ServicePhase};
 use crate::resources::schema;
 pub use crate::resources::spec::*;
 use crate::text::lenient;
-use crate::text::units::Quantity;
+use crate::text::units::{InvalidUnit, Quantity};
 
 /// The desired state of a GarageCluster.
 #[serde_with::skip_serializing_none]
@@ -344,6 +346,25 @@ impl GarageClusterSpec {
     /// `layoutManagement.siteRole`.
     pub fn site_role(&self) -> Option<SiteRole> {
         self.layout_management.as_ref().and_then(|l| l.site_role)
+    }
+
+    /// Whether the spec itself says that the site is part of a federation.
+    pub fn is_federated(&self) -> bool {
+        self.site_role().is_some() || !self.remote_clusters.is_empty()
+    }
+
+    /// `network.rpcTimeout`. Defaults to 60 s, except in a federation, where `None` leaves Garage its own default. An unreadable
+    /// value is an error, never the default.
+    pub fn rpc_timeout(&self) -> Result<Option<Duration>, InvalidUnit> {
+        match self.network.as_ref().and_then(|network| network.rpc_timeout.as_ref()) {
+            Some(written) => written.duration().map(Some),
+            None => Ok((!self.is_federated()).then_some(NetworkSpec::DEFAULT_RPC_TIMEOUT)),
+        }
+    }
+
+    /// `catchUp`. Defaults to `Evidence`.
+    pub fn catch_up(&self) -> CatchUp {
+        self.catch_up.unwrap_or_default()
     }
 
     /// Whether a topology change starts a proof. Defaults to false.

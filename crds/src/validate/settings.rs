@@ -28,6 +28,7 @@ fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
         database_engine: old.engine.to_string(),
         replication_factor: old.factor,
         consistency_modes: Vec::new(),
+        rpc_timeout: None,
     });
     let mut differences = running.differences(&new.engine, new.factor);
     differences.retain(|difference| touches(difference.setting));

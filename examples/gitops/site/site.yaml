@@ -13,7 +13,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  catchUp: Evidence
   storage:
     replicas: 3
     metadata:

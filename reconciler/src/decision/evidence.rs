@@ -7,13 +7,14 @@ use holdfast_crds::resources::spec::ConsistencyMode;
 use super::{Input, proofs, rollout};
 use crate::operations::disruption::evidence::{Record, Signals};
 use crate::operations::proof::{EarlyEnd, Facts, Site, has_fallen};
+use crate::site::pods;
 use crate::site::resources::clients;
-use crate::site::updates::running_config;
+use crate::site::updates::{rpc_timeout, running_config};
 
 /// The seconds in which the clients of a member move to the others.
 const CLIENTS_MOVE: i64 = 30;
 
-/// The stored record, for a site that asks for evidence.
+/// The stored record, unless the site asks for the timers.
 pub(super) fn stored(input: &Input<'_>) -> Option<Record> {
     let record = Record::of(input.cluster())?;
     let status = input.cluster().status.as_ref();
@@ -57,7 +58,11 @@ pub(super) fn signals<'a>(input: &Input<'a>, proof: Option<&Redundancy>) -> Sign
         without_clients: clients::without_clients(input.view(), input.memory)
             .filter(|_| input.settings.manage)
             .collect(),
-        rpc_timeout: running_config::shortest_rpc_timeout(input.view()),
+        shortest_timeout: rpc_timeout::shortest(input.view()),
+        longest_timeout: rpc_timeout::assumed(input.view(), input.time()),
+        images: (input.view().pods.iter())
+            .filter_map(|pod| Some((pod.metadata.uid.as_deref()?, pods::garage_image(pod.spec.as_ref()?)?)))
+            .collect(),
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) struct Plans {
     pub(crate) removal: removal::Outcome,
     transit: Option<BlockTransit>,
     catch_up: Option<DisruptionDecision>,
-    /// `None` unless the site has `spec.catchUp: Evidence`.
+    /// `None` with `spec.catchUp: Timers`.
     pub(crate) evidence: Option<Outcome>,
     pub(crate) verdicts: Verdicts,
     pub(crate) rollout: Option<RolloutDecision>,

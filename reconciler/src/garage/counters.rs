@@ -22,9 +22,6 @@ pub struct Counters {
     /// A block check is queued, or its last attempt has failed.
     pub(crate) has_checks: bool,
     pub(crate) has_references: bool,
-    pub(crate) bytes_written: u64,
-    /// Block references that came by a table sync, and so without their blocks.
-    pub(crate) references_received: u64,
     /// Changes of keys, buckets, aliases and tokens, and the rows of these that a peer has sent because its own differ.
     pub(crate) key_changes: u64,
     /// Writes that a peer has answered with an error.
@@ -55,10 +52,10 @@ impl Counters {
             match name {
                 "block_resync_queue_length" => queued = Some(sample(line)?.value),
                 "block_resync_errored_blocks" => errored = Some(sample(line)?.value),
-                "block_bytes_written" => all.bytes_written = sample(line)?.value,
                 "table_size" => rows.extend([sample(line).map(|it| (it.table, it.value))?]),
-                "table_internal_update_counter" => all.count_rows(&sample(line)?, false),
-                "table_sync_items_received" => all.count_rows(&sample(line)?, true),
+                "table_internal_update_counter" | "table_sync_items_received" => {
+                    all.count_rows(&sample(line)?)
+                }
                 _ if name == CALLS || FAILURES.contains(&name) => all.count_calls(name, &sample(line)?)?,
                 _ => {}
             }
@@ -70,11 +67,9 @@ impl Counters {
         Some(all)
     }
 
-    fn count_rows(&mut self, sample: &Sample, is_from_sync: bool) {
+    fn count_rows(&mut self, sample: &Sample) {
         if FULL_TABLES.contains(&sample.table.as_str()) {
             self.key_changes = self.key_changes.saturating_add(sample.value);
-        } else if is_from_sync && sample.table == "block_ref" {
-            self.references_received = self.references_received.saturating_add(sample.value);
         }
     }
 
@@ -112,7 +107,7 @@ mod tests {
     #[test]
     fn recorded_pages_are_read_and_a_missing_gauge_is_not_zero() {
         let read = Counters::read(RESYNCING).unwrap();
-        assert_eq!((read.has_checks, read.has_references, read.bytes_written), (true, true, 5_000_179));
+        assert_eq!((read.has_checks, read.has_references), (true, true));
         assert!(!Counters::read(OLDEST).unwrap().has_checks);
         for name in
             ["block_resync_queue_length", "block_resync_errored_blocks", "multipart_upload", "block_ref"]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
@@ -22,6 +23,7 @@ use crate::operations::conflicts::{active_hold, activities, blocking_proof};
 use crate::operations::proof::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
 use crate::site::recovery::Unaccounted;
+use crate::site::updates::rpc_timeout;
 use crate::site::{self, pods};
 use holdfast_crds::operations::federation::PROOF_SECONDS;
 use holdfast_crds::reports::status::{Phase, Trigger};
@@ -75,11 +77,9 @@ pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
                 .unwrap_or(spec.replication_factor().into()),
         )
         .ok(),
-        rpc_timeout: spec
-            .network
-            .as_ref()
-            .filter(|n| n.rpc_timeout.is_some())
-            .and_then(|n| n.effective_rpc_timeout().ok()),
+        rpc_timeout: (spec.network.as_ref())
+            .and_then(|network| network.rpc_timeout.as_ref()?.duration().ok())
+            .max(rpc_timeout::above_default(cluster).map(|it| Duration::from_secs(it.unsigned_abs()))),
         members: view.garage_nodes.as_ref().map(|nodes| {
             nodes
                 .values()

@@ -62,10 +62,9 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
 async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     let mut site = Site::on_claims(&options.garage);
     if !options.real_times {
-        // Garage checks a new block reference twice this time after it arrived; its default is 300 s.
+        // Garage checks a new block reference twice this time after it arrived; the default is 60 s.
         site.spec = serde_json::json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     }
-    site.spec["catchUp"] = "Evidence".into();
 
     show.step("Prepare three Nodes, each with a metadata volume and a data volume");
     site.prepare(bed).await?;

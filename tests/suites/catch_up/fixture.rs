@@ -60,8 +60,7 @@ impl Fixture {
     }
 
     /// An empty site that has caught up.
-    pub(crate) async fn with(bed: &Arc<Bed>, name: &str, version: &str, mut spec: Value) -> Result<Self> {
-        spec["catchUp"] = "Evidence".into();
+    pub(crate) async fn with(bed: &Arc<Bed>, name: &str, version: &str, spec: Value) -> Result<Self> {
         let site = on_own_nodes(bed, name, version, spec).await?;
         let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "objects").await?));
         let own = Self { admin: Admin { bed: bed.clone(), site }, load };

@@ -1,4 +1,4 @@
-//! `spec.catchUp: Evidence` with the production waits and Garage's default timeouts. Each test has a site of its own, and prints its
+//! `spec.catchUp: Evidence` with the production waits and the default timeouts. Each test has a site of its own, and prints its
 //! times after the word `measured`.
 
 mod fixture;

@@ -1,5 +1,6 @@
 //! Nodes with a real kubelet are drained and rebooted in a row. Only the disruption budget makes a drain wait.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,7 +17,7 @@ use serde_json::json;
 
 use super::fixture::{ALLOWED, PACE, SIZE, remaining, serve_everything};
 use crate::kubelet_claims::install_with;
-use crate::steps::{Admin, WITHIN, eventually};
+use crate::steps::{Admin, Result, WITHIN, eventually};
 
 pub(crate) fn suite() -> Suite {
     Suite::long_on_real_kubelets(vec![test!(
@@ -43,38 +44,105 @@ async fn three_nodes_are_drained_and_rebooted_with_the_production_waits(bed: Arc
     eventually("the site is admitted", async || Ok(bed.apply(&example).await?)).await?;
     admin.use_generated_token().await?;
     admin.site.wait_up_within(&bed, WITHIN).await?;
-    in_a_row(&admin, &nodes, &names[1..], "5m").await
+    for writes in [Writes::Single, Writes::Continuous] {
+        let outages: Vec<_> = names[1..].iter().map(|node| (*node, writes)).collect();
+        in_a_row(&admin, &nodes, &outages, "5m").await?;
+    }
+    Ok(())
 }
 
-pub(crate) async fn in_a_row(admin: &Admin, nodes: &Kubelets, names: &[&str], timeout: &str) -> TestResult {
+/// What clients write from the drain of a Node until that of the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writes {
+    Continuous,
+    /// One object, while the Node is off.
+    Single,
+}
+
+/// Each drain begins as soon as the previous Node is uncordoned.
+pub(crate) async fn in_a_row(
+    admin: &Admin,
+    nodes: &Kubelets,
+    outages: &[(&str, Writes)],
+    timeout: &str,
+) -> TestResult {
     let Admin { bed, site } = admin;
     let service = SocketAddr::new(
         admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?,
         3900,
     );
     let mut load = Load::new(Arc::new(
-        site.store(&site.members(bed).await?, "reboots").await?.through_service(service)?,
+        site.store(&site.members(bed).await?, &format!("reboots-{:?}", outages[0].1).to_lowercase())
+            .await?
+            .through_service(service)?,
     ));
     site.wait_reason(bed, ALLOWED, "AllCaughtUp", WITHIN).await?;
     load.write(50, SIZE).await?;
-    load.run(PACE);
-    for node in names {
-        let begun = Instant::now();
+    let drain = async |node: &str| {
         admin
             .kubectl(&format!("drain {node} --ignore-daemonsets --delete-emptydir-data --timeout={timeout}"))
-            .await?;
-        println!("measured: drain of {node}: {} s", begun.elapsed().as_secs());
-        nodes.power_off(node).await?;
-        serve_everything(&mut load, &remaining(admin).await?).await?;
-        load.store().set_endpoints(&[service]);
+            .await
+            .map(drop)
+    };
+    if outages[0].1 == Writes::Continuous {
         load.run(PACE);
+    }
+    drain(outages[0].0).await?;
+    for (index, &(node, writes)) in outages.iter().enumerate() {
+        if writes == Writes::Single {
+            load.stop().await;
+        }
+        nodes.power_off(node).await?;
+        let others = remaining(admin).await?;
+        load.stop().await;
+        // The load deletes some of its objects, but none of those that follow.
+        let before = blocks(nodes, &others[0].node).await?;
+        if writes == Writes::Continuous {
+            serve_everything(&mut load, &others).await?;
+        } else {
+            load.store().use_members(&others);
+            load.write(1, SIZE).await?;
+            load.verify().await?;
+        }
+        let missed = &blocks(nodes, &others[0].node).await? - &before;
+        assert!(!missed.is_empty(), "{node} has missed no block");
+        load.store().set_endpoints(&[service]);
+        if writes == Writes::Continuous {
+            load.run(PACE);
+        }
         nodes.power_on(node).await?;
         admin.kubectl(&format!("uncordon {node}")).await?;
+        let uncordoned = Instant::now();
+        let returned = eventually("the member answers", async || {
+            site.admin_get(&site.member(bed, node).await?, "GetClusterHealth").await?;
+            Ok(Instant::now())
+        });
+        let next = async {
+            match outages.get(index + 1) {
+                Some((next, _)) => drain(next).await,
+                None => admin.wait_for("next").await.map(drop),
+            }
+        };
+        let (returned, ()) = tokio::try_join!(returned, next)?;
+        println!(
+            "measured: the next drain after {node}, {writes:?} writes: {} s after the member's return, {} s after the uncordon",
+            returned.elapsed().as_secs(),
+            uncordoned.elapsed().as_secs()
+        );
+        assert_eq!(&missed - &blocks(nodes, node).await?, BTreeSet::new(), "{node} still lacks blocks");
     }
-    admin.wait_for("next").await?;
     let report = load.stop().await;
     println!("{report:?}");
     assert_eq!(report.wrong, 0);
     load.verify().await?;
     Ok(())
+}
+
+/// The complete block files on a Node.
+async fn blocks(nodes: &Kubelets, node: &str) -> Result<BTreeSet<String>> {
+    let find = format!(
+        "find {} -ignore_readdir_race -mindepth 3 -type f ! -name '*.tmp*'",
+        claims::path(FIRST, "data")
+    );
+    Ok(nodes.shell(node, &find).await?.lines().map(str::to_owned).collect())
 }

@@ -1,4 +1,4 @@
-//! The next member stops after one table sync.
+//! The next member stops after one table sync and the block checks that follow it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -82,7 +82,7 @@ pub(crate) async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(
     site.load.run(PACE);
     let (begun, image, admin) = (Instant::now(), garage_image(assets::GARAGE), &site.admin);
     admin.edit(json!({"image": image})).await?;
-    let deadline = Deadline::new(LONG, Duration::from_secs(1));
+    let deadline = Deadline::new(2 * LONG, Duration::from_secs(1));
     let follow_endpoints = async {
         admin.site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", LONG).await?;
         while condition(&admin.site.get(&bed.client).await?.data, "StorageRolloutReady")["status"] != "True" {
@@ -91,7 +91,12 @@ pub(crate) async fn a_new_version_is_rolled_out_under_writes_with_its_snapshots(
         }
         Ok(())
     };
-    tokio::try_join!(restarted_one_at_a_time(&bed, &admin.site, &image), follow_endpoints)?;
+    let restarts = async {
+        site.says("the first to run a new image").await?;
+        site.until("the full wait to end", |it, _| it["reason"] != "CatchingUp").await?;
+        TestResult::Ok(restarted_one_at_a_time(&bed, &admin.site, &image).await?)
+    };
+    tokio::try_join!(restarts, follow_endpoints)?;
     site.measured("rollout of three members", begun);
     for node in &admin.site.claim_nodes {
         let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));

@@ -8,7 +8,7 @@ use holdfast_tests::load::Load;
 use holdfast_tests::repairs::Launches;
 use holdfast_tests::site::{condition, garage_image};
 use holdfast_tests::suite::TestResult;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::{Fixture, LONG, SIZE, remaining};
 use crate::kubelet_claims::SECOND;
@@ -36,6 +36,12 @@ async fn withholds(site: &Fixture, cause: &str, event: impl Future<Output = Test
         ended = Box::pin(steps) => ended.map(drop),
         wrong = site.until("the steps to end", |it, _| it["reason"] == "QuorumIntact") => panic!("{}", wrong?),
     }
+}
+
+/// A site whose queues keep a write for ten minutes. Empty queues would end some doubts before the steps of [`withholds`] do.
+async fn with_slow_checks(bed: &Arc<Bed>, name: &str, mut spec: Value) -> Result<Fixture> {
+    spec["network"] = json!({"rpcTimeout": "300s"});
+    Fixture::with(bed, name, assets::GARAGE, spec).await
 }
 
 pub(crate) async fn a_new_identity_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
@@ -94,21 +100,20 @@ pub(crate) async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = Fixture::new(&bed, "read-only").await?;
-    withholds(&site, "has not stored a block", async {
-        site.stop(2).await?;
-        site.load.write(20, SIZE).await?;
-        bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
-        site.start(2).await
-    })
-    .await?;
-    // The next step of the message works, once the container has a writable mount.
+    site.stop(2).await?;
+    site.load.write(20, SIZE).await?;
+    bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
+    site.start(2).await?;
+    let answer =
+        site.until("the checks", |it, _| it["status"] == "True" || it["reason"] == "BlocksMissing").await?;
+    assert_eq!(answer["reason"], "BlocksMissing");
+    // The container needs a writable mount.
     bed.disks.read_only(site.node(2), &Fixture::data(), false)?;
     site.vanish(2).await?;
     site.until("the outage", |it, _| it["reason"] == "NodeAway").await?;
     site.start(2).await?;
-    site.says("has not stored a block").await?;
-    site.load.write(1, 4096).await?;
-    assert_eq!(site.until_allowed().await?["reason"], "QuorumIntact");
+    site.until_allowed().await?;
+    assert_eq!(bed.disks.blocks(site.node(2), &Fixture::data())?.len(), 20);
     site.end().await
 }
 
@@ -151,7 +156,7 @@ pub(crate) async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult 
 }
 
 pub(crate) async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
-    let site = Fixture::new(&bed, "refused").await?;
+    let site = with_slow_checks(&bed, "refused", json!({})).await?;
     withholds(&site, "has refused a write", async {
         bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
         Ok(site.load.write(5, SIZE).await?)
@@ -161,7 +166,7 @@ pub(crate) async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestRes
 }
 
 pub(crate) async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
-    let site = Fixture::new(&bed, "layout").await?;
+    let site = with_slow_checks(&bed, "layout", json!({})).await?;
     withholds(&site, "the layout is new or has changed", async {
         site.load.write(5, SIZE).await?;
         site.admin.edit(json!({"storage": {"capacityReservePercent": 10}})).await?;
@@ -174,7 +179,7 @@ pub(crate) async fn a_changed_layout_withholds_the_stop(bed: Arc<Bed>) -> TestRe
 
 pub(crate) async fn another_mode_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let spec = json!({"replication": {"consistencyMode": "degraded"}});
-    let site = Fixture::with(&bed, "mode", assets::GARAGE, spec).await?;
+    let site = with_slow_checks(&bed, "mode", spec).await?;
     withholds(&site, "another consistencyMode", async {
         site.load.write(5, SIZE).await?;
         site.restart(2).await
@@ -207,11 +212,11 @@ pub(crate) async fn a_member_that_crashes_on_a_new_version_stops_the_rollout(bed
     site.end().await
 }
 
-/// The site is catching up when its record is created, as after an upgrade from a release that ignored the field.
+/// The site is catching up when its record is created, as after an upgrade from a release that waited for the timers.
 pub(crate) async fn neither_the_field_nor_a_new_operator_launches_or_restarts_anything(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = on_own_nodes(&bed, "upgraded", assets::GARAGE, json!({})).await?;
+    let site = on_own_nodes(&bed, "upgraded", assets::GARAGE, json!({"catchUp": "Timers"})).await?;
     let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "objects").await?));
     let site = Fixture { admin: Admin { bed: bed.clone(), site }, load };
     site.load.write(5, SIZE).await?;
@@ -219,9 +224,9 @@ pub(crate) async fn neither_the_field_nor_a_new_operator_launches_or_restarts_an
     site.says("at least until").await?;
     let pods = "get pods -o jsonpath={.items[*].metadata.uid}";
     let before = site.admin.kubectl(pods).await?;
-    site.admin.kubectl(r#"patch garageclusters.v1beta1.garage.rajsingh.info site-a --type=merge -p {"spec":{"catchUp":"Evidence"}}"#).await?;
+    site.admin.kubectl(r#"patch garageclusters.v1beta1.garage.rajsingh.info site-a --type=merge -p {"spec":{"catchUp":null}}"#).await?;
     site.restart_operator().await?;
-    site.says("has not caught up since spec.catchUp was set").await?;
+    site.says("began to collect evidence").await?;
     bed.wait_until_idle(&site.admin.site, WITHIN).await?;
     site.admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", WITHIN).await?;
     assert_eq!(

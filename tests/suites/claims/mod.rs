@@ -84,7 +84,7 @@ async fn the_example_comes_up_and_its_members_find_each_other_after_a_restart_of
     admin
         .kubectl(&format!("create secret generic site-a-admin --from-literal=admin-token={}", site.token))
         .await?;
-    // A proof waits for two RPC timeouts, which are 300 s by default.
+    // A proof waits for two RPC timeouts, which are 60 s by default.
     let example = std::fs::read_to_string(workspace().join("examples/claims.yaml"))?
         + "  network: {rpcTimeout: 10s}\n  admin: {adminTokenSecretRef: {name: site-a-admin, key: admin-token}}\n";
     let (_, warnings) =

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::sites;
 
-/// Two rounds of turns with their pauses, and the quiet period of Garage's default rpcTimeout, take about 20 minutes.
+/// Two rounds of turns with their pauses, and the whole quiet period, take about 20 minutes.
 const WITHIN: Duration = Duration::from_secs(2400);
 
 /// Longer than the ten minutes in which Garage itself compares its tables once.
@@ -23,7 +23,7 @@ pub(crate) async fn a_proof_with_production_waits_succeeds_on_the_oldest_and_the
     sites::install(&bed).await?;
     let one = async |garage: &str| -> Result<(), holdfast_tests::Error> {
         let mut site = sites::next(garage);
-        site.spec = json!({});
+        site.spec = json!({"catchUp": "Timers"});
         let (site, load) = sites::made(&bed, site).await?;
         site.verify(&bed, "at-leisure", WITHIN).await?;
         // The last value of a proof is written with its end.

@@ -303,7 +303,8 @@ pub(crate) fn next(garage: &str) -> Site {
     let number = MADE.fetch_add(1, Ordering::Relaxed);
     let mut site = Site::new(garage);
     (site.namespace, site.name) = (format!("objects-{number}"), format!("site-{number}"));
-    site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "5s"}});
+    // The tests count the repairs of a proof, and disturb its quiet period.
+    site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "5s"}, "catchUp": "Timers"});
     let nodes: Vec<String> = (1..=3).map(|one| format!("kn-{number}{one}")).collect();
     let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
     // A name of its own: the pool selects its Nodes by it.

@@ -3151,6 +3151,28 @@ spec:
                   replicationFactor:
                     format: int64
                     type: integer
+                  rpcTimeout:
+                    properties:
+                      earlier:
+                        properties:
+                          seconds:
+                            format: int64
+                            type: integer
+                          until:
+                            format: date-time
+                            type: string
+                        required:
+                        - seconds
+                        - until
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      seconds:
+                        format: int64
+                        type: integer
+                    required:
+                    - seconds
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 required:
                 - consistencyModes
                 - databaseEngine
@@ -3409,7 +3431,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               catchUp:
-                description: With `Evidence`, the next member may stop after one table sync, and a proof ends when the queues are empty. Defaults to `Timers`, which waits for Garage's own delays. It has no effect in a federation.
+                description: "`Evidence`, the default, syncs the tables after an outage, and ends a proof when the queues are empty. `Timers` waits for Garage's own delays, as a federation always does."
                 enum:
                 - Timers
                 - Evidence
@@ -4837,7 +4859,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcTimeout:
-                    description: Garage's RPC timeout.
+                    description: Garage's RPC timeout. Defaults to 60s, or to 300s with `remoteClusters` or a `siteRole`.
                     type: string
                   service:
                     description: The Service for clients.
@@ -9068,6 +9090,33 @@ spec:
                     description: The replication factor of the member that has run longest.
                     format: int64
                     type: integer
+                  rpcTimeout:
+                    description: The longest RPC timeout of any member.
+                    properties:
+                      earlier:
+                        description: A longer one, whose block checks may still be queued.
+                        properties:
+                          seconds:
+                            description: Its length.
+                            format: int64
+                            type: integer
+                          until:
+                            description: When the last of those checks is due.
+                            format: date-time
+                            type: string
+                        required:
+                        - seconds
+                        - until
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      seconds:
+                        description: Its length.
+                        format: int64
+                        type: integer
+                    required:
+                    - seconds
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 required:
                 - consistencyModes
                 - databaseEngine

@@ -668,7 +668,7 @@ table! {
             "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
         QuorumIntact True Good
-            "Every storage node is up, and the tables were synced after the last outage. Blocks from that outage may still lack one copy. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
+            "Every storage node is up, and has the objects that were written during the last outage. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
         NoSpareNode False Good
             "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node. With gateways, the message may name a Node without which keys and buckets cannot be changed."
@@ -684,7 +684,7 @@ table! {
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";
         CatchingUp False Working
             "A storage node is new or was down, and a table sync is delivering any writes that it missed. Every new site starts in this state."
-            "Clients are served; only a reboot or a drain has to wait. This takes one to three minutes with spec.catchUp: Evidence, unless the message says that one table sync is not enough, and otherwise at least 23 minutes. A completed proof also ends the wait.";
+            "Clients are served; only a reboot or a drain has to wait. This takes about three minutes, unless the message says that one table sync is not enough. In a federation or with spec.catchUp: Timers, it takes at least 23 minutes. A completed proof also ends the wait.";
         NotObserved Unknown Waiting
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";

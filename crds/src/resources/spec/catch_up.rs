@@ -3,13 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// With `Evidence`, the next member may stop after one table sync, and a proof ends when the queues are empty. Defaults to `Timers`, which waits for Garage's own delays. It has no effect in a federation.
+/// `Evidence`, the default, syncs the tables after an outage, and ends a proof when the queues are empty. `Timers` waits for Garage's own delays, as a federation always does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CatchUp {
     /// Garage's periodic table sync and its delayed block checks.
-    #[default]
     Timers,
     /// A table sync that the operator launches, and empty queues.
+    #[default]
     Evidence,
 }
 

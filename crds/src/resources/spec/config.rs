@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::text::units::{DurationText, InvalidUnit, Quantity};
+use crate::text::units::{DurationText, Quantity};
 
 /// A key of a Secret in the same namespace.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -99,7 +99,7 @@ pub struct NetworkSpec {
     pub rpc_secret_ref: Option<SecretKeyRef>,
     /// Garage's ping timeout.
     pub rpc_ping_timeout: Option<DurationText>,
-    /// Garage's RPC timeout.
+    /// Garage's RPC timeout. Defaults to 60s, or to 300s with `remoteClusters` or a `siteRole`.
     pub rpc_timeout: Option<DurationText>,
     /// Peers written to garage.toml.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -109,14 +109,8 @@ pub struct NetworkSpec {
 }
 
 impl NetworkSpec {
-    /// Garage's RPC timeout where none is written.
-    pub(crate) const DEFAULT_RPC_TIMEOUT: Duration = Duration::from_secs(300);
-
-    /// Garage's RPC timeout as written here, else Garage's default. An unreadable one is an error, never the default: a
-    /// quiet period counted from a wrong one proves nothing.
-    pub fn effective_rpc_timeout(&self) -> Result<Duration, InvalidUnit> {
-        self.rpc_timeout.as_ref().map_or(Ok(Self::DEFAULT_RPC_TIMEOUT), DurationText::duration)
-    }
+    /// The RPC timeout outside of a federation. A request can wait this long for a dead machine.
+    pub(crate) const DEFAULT_RPC_TIMEOUT: Duration = Duration::from_secs(60);
 }
 
 /// `network.service`.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::patch;
 use super::single::{caught_up, scene};
 use crate::decision::evidence::{notice, signals, stored};
+use crate::operations::proof_input::for_proof;
 use crate::testing::sim::pools::{World, id, now};
 
 fn rollout_after(world: &mut World, generation: i64, spec: &Value) -> &'static str {
@@ -22,7 +23,7 @@ fn changing_the_field_rolls_out_no_difference_that_waits_for_an_edit() {
     let mut world = caught_up();
     // As after an upgrade of the operator.
     patch(&mut world, &json!({"status": {"memberRollout": null}}));
-    assert_eq!(rollout_after(&mut world, 10, &json!({"network": {"rpcTimeout": "60s"}})), "Waiting");
+    assert_eq!(rollout_after(&mut world, 10, &json!({"network": {"rpcTimeout": "20s"}})), "Waiting");
     for (generation, value) in [(20, json!("Evidence")), (30, json!("Timers")), (40, Value::Null)] {
         assert_eq!(rollout_after(&mut world, generation, &json!({"catchUp": value})), "Waiting");
     }
@@ -92,8 +93,57 @@ fn the_signals_come_from_the_processes_that_run() {
         let proof = serde_json::from_value(counts(process, rows, files)).unwrap();
         let read = signals(&scene.input(), Some(&proof));
         assert_eq!(
-            (read.has_older_database, read.rpc_timeout, read.has_other_mode),
-            (is_older, Some(300), false)
+            (read.has_older_database, read.shortest_timeout, read.has_other_mode),
+            (is_older, Some(60), false)
         );
+    }
+}
+
+#[test]
+fn evidence_is_the_default_and_the_timers_can_be_chosen() {
+    for (value, has_evidence) in [(Value::Null, true), (json!("Evidence"), true), (json!("Timers"), false)] {
+        let mut world = caught_up();
+        patch(&mut world, &json!({"spec": {"catchUp": value}}));
+        assert_eq!(stored(&scene(&world).input()).is_some(), has_evidence, "{value}");
+    }
+}
+
+#[test]
+fn an_upgrade_that_makes_evidence_the_default_launches_nothing() {
+    for phase in ["Away", "Comparing", "CaughtUp"] {
+        let mut world = caught_up();
+        patch(&mut world, &json!({"status": {"catchUp": null, "disruption": {"phase": phase}}}));
+        for _ in 0..4 {
+            assert_eq!(world.decide(&scene(&world)).plans.evidence.unwrap().launches, [], "{phase}");
+            world.reconcile(&scene(&world));
+        }
+    }
+}
+
+/// The members run with the default of 60 s.
+#[test]
+fn no_wait_assumes_a_shorter_timeout_than_a_member_has_or_recently_had() {
+    let now = Time::new(now());
+    for (recorded, due_in, of_proof) in [
+        (json!({"seconds": 60}), 120, 10),
+        (json!({"seconds": 300}), 600, 10),
+        // The status of a release that did not record it.
+        (Value::Null, 600, 10),
+        (json!({"seconds": 900}), 1800, 900),
+        (json!({"seconds": 90, "earlier": {"seconds": 900, "until": now.plus_seconds(5)}}), 180, 900),
+        (json!({"seconds": 60, "earlier": {"seconds": 300, "until": now}}), 120, 10),
+    ] {
+        let mut world = caught_up();
+        let status = json!({"runningConfig": {"rpcTimeout": recorded}});
+        patch(&mut world, &json!({"spec": {"network": {"rpcTimeout": "10s"}}, "status": status}));
+        // The second time, the values come from the status that the first reconcile has written.
+        for _ in 0..2 {
+            let scene = scene(&world);
+            let input = scene.input();
+            let due = signals(&input, None).longest_timeout.checks_due(now);
+            let timeout = for_proof(input.view(), input.memory).rpc_timeout.unwrap();
+            assert_eq!((due.seconds_since(now), timeout.as_secs()), (due_in, of_proof), "{recorded}");
+            world.reconcile(&scene);
+        }
     }
 }

@@ -38,6 +38,8 @@ impl Federation {
             site.edit(
                 &json!({"layoutManagement": {"siteRole": "Writer"}, "storage": {"podDisruptionBudget": {}}}),
             );
+            // The default of a federation would start a rollout.
+            site.edit(&json!({"network": {"rpcTimeout": "60s"}}));
             patch(&mut site.world, &json!({"status": {"redundancy": null}}));
             let mut federation = Self { site, west };
             expect(&federation.after(0), DisruptionAllowed, "CatchingUp", "");

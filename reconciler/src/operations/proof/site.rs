@@ -41,7 +41,7 @@ pub struct Site {
     pub accepted_loss: Option<String>,
     /// The replication factor, where it is known.
     pub replication_factor: Option<usize>,
-    /// `spec.network.rpcTimeout`.
+    /// `spec.network.rpcTimeout`, or a longer one that a member has or recently had (N169).
     pub rpc_timeout: Option<Duration>,
     /// Its GarageNodes; `None` when they could not be read.
     pub members: Option<Vec<Member>>,

@@ -20,6 +20,7 @@ use crate::observe::{Core, GarageView, HistoryStatus, Observation, Role, Transit
 use crate::operations::proof::{Timings, Workers};
 use crate::operations::proof_input;
 use crate::site;
+use crate::site::updates::rpc_timeout;
 
 /// What [`follow`] decides from.
 pub(crate) struct Input<'a> {
@@ -57,6 +58,10 @@ pub(crate) fn observe(
         has_blocks && node.map(AsRef::as_ref).is_some_and(is_expected)
     });
     let pods = proof_input::pods(view, memory);
+    // G24: a block that was written just before it moved keeps its later check.
+    let quiet_min =
+        rpc_timeout::above_default(cluster).map_or(timings.quiet_min, |it| timings.quiet_period(it));
+    let timings = &Timings { quiet_min, ..timings.clone() };
     let input = Input {
         garage,
         factor: usize::try_from(factor).unwrap_or(1),

@@ -140,6 +140,7 @@ pub(super) fn read(
                 .to_string(),
         ),
     };
+    let rpc_timeout = spec.rpc_timeout().map_err(|error| format!("rpc_timeout_msec: {error}"))?;
     let engine = database.engine.unwrap_or(DatabaseEngine::Lmdb);
     let default_domain = format!(".{name}.{namespace}.svc");
     let discovery = spec.discovery.clone().unwrap_or_default();
@@ -211,7 +212,7 @@ pub(super) fn read(
             .text("rpc_public_addr_subnet", network.rpc_public_addr_subnet.as_ref())
             .plain("rpc_bind_outgoing", network.rpc_bind_outgoing)
             .millis("rpc_ping_timeout_msec", network.rpc_ping_timeout.as_ref())?
-            .millis("rpc_timeout_msec", network.rpc_timeout.as_ref())?
+            .plain("rpc_timeout_msec", rpc_timeout.map(|length| length.as_millis()))
             .0,
         bootstrap_peers: network.bootstrap_peers,
         s3_api: Lines::default()

@@ -142,7 +142,7 @@ pub(crate) fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Sit
         .collect::<Result<Vec<_>, _>>()?;
     let destructive = garage_config::omit_destructive(&mut toml, spec, &pools).map_err(invalid)?;
     Ok(Site {
-        is_federated: spec.site_role().is_some() || !spec.remote_clusters.is_empty(),
+        is_federated: spec.is_federated(),
         destructive,
         generation: cluster.cluster.metadata.generation.unwrap_or_default(),
         pools,

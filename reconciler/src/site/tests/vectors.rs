@@ -32,11 +32,16 @@ fn settled() -> World {
 #[test]
 fn garage_toml_is_the_recorded_one_to_the_byte() {
     let world = settled();
-    let map = world.get(Kind::ConfigMap, "site-a-storage-fast-config-14541b9490c9").unwrap();
+    let map = world.get(Kind::ConfigMap, "site-a-storage-fast-config-2b65e6da7fb5").unwrap();
     let text = map["data"]["garage.toml"].as_str().unwrap();
     insta::assert_snapshot!(text);
-    assert_eq!(names::config_hash(text), "27c4fb668c89a080d6b423431c88e79bf45e0cb630d8b0c20765d080266b5f7f");
-    assert!(world.get(Kind::ConfigMap, "site-a-config-27c4fb668c89").is_some());
+    // garage-operator has no default for the RPC timeout.
+    let recorded = text.replace("rpc_timeout_msec = 60000\n", "");
+    assert_eq!(
+        names::config_hash(&recorded),
+        "27c4fb668c89a080d6b423431c88e79bf45e0cb630d8b0c20765d080266b5f7f"
+    );
+    assert!(world.get(Kind::ConfigMap, "site-a-config-da2deeb244c2").is_some());
 }
 
 #[test]
@@ -84,7 +89,7 @@ fn services_and_config_map_are_rendered_as_the_full_operator_does() {
     for (kind, name) in [
         (Kind::Service, "site-a"),
         (Kind::Service, "site-a-headless"),
-        (Kind::ConfigMap, "site-a-storage-fast-config-14541b9490c9"),
+        (Kind::ConfigMap, "site-a-storage-fast-config-2b65e6da7fb5"),
     ] {
         insta::assert_yaml_snapshot!(
             format!("{}-{name}", kind.as_str()),
@@ -198,6 +203,31 @@ fn every_option_is_at_its_place_in_garage_toml() {
         .find(|m| m["metadata"]["name"].as_str().unwrap().contains("storage-fast"))
         .unwrap();
     insta::assert_snapshot!("every_option", map["data"]["garage.toml"].as_str().unwrap());
+}
+
+#[test]
+fn the_rpc_timeout_is_a_minute_outside_of_a_federation_unless_it_is_set() {
+    use serde_json::json;
+    let remote = json!([{"name": "b", "zone": "b", "connection": {"adminApiEndpoint": "http://b:3903"}}]);
+    for (field, value, expected) in [
+        ("network", json!({}), Some("60000")),
+        ("network", json!({"rpcTimeout": "300s"}), Some("300000")),
+        ("layoutManagement", json!({"siteRole": "Writer"}), None),
+        ("remoteClusters", remote, None),
+    ] {
+        let mut cluster = super::world::cluster();
+        cluster["spec"][field] = value;
+        let mut world = World::with(cluster, &["kn-1", "kn-2", "kn-3"]);
+        world.settle();
+        let map =
+            world.of(Kind::ConfigMap).into_iter().find(|it| it["data"]["garage.toml"].is_string()).unwrap();
+        let text = map["data"]["garage.toml"].as_str().unwrap();
+        assert_eq!(
+            crate::site::updates::running_config::setting(text, "rpc_timeout_msec"),
+            expected,
+            "{field}"
+        );
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ pub(crate) mod factor_change;
 pub(crate) mod image;
 mod mounted;
 pub(crate) mod rollout_facts;
+pub(crate) mod rpc_timeout;
 pub(crate) mod running_config;
 pub(crate) mod snapshot_default;
 pub(crate) mod tokens;

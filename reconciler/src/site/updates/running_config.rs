@@ -28,6 +28,7 @@ impl Source<'_> {
             database_engine: value("db_engine").unwrap_or("lmdb").to_owned(),
             replication_factor: value("replication_factor")?.parse().ok()?,
             consistency_modes: vec![value("consistency_mode").unwrap_or("consistent").to_owned()],
+            rpc_timeout: None,
         })
     }
 }
@@ -43,23 +44,13 @@ fn of_pods(view: &KubernetesView) -> impl Iterator<Item = (&Pod, Option<RunningC
     released.filter_map(|pod| Some((pod.as_ref(), Source::of(pod.spec.as_ref()?)?.config(view))))
 }
 
-/// The shortest RPC timeout that a Pod runs with, in seconds. `None` unless every configuration can be read.
-pub(crate) fn shortest_rpc_timeout(view: &KubernetesView) -> Option<i64> {
-    const GARAGE_DEFAULT: i64 = 300;
-    let of = |pod: &Pod| match setting(Source::of(pod.spec.as_ref()?)?.text(view)?, "rpc_timeout_msec") {
-        Some(millis) => Some(millis.parse::<i64>().ok()? / 1000),
-        None => Some(GARAGE_DEFAULT),
-    };
-    of_pods(view).map(|(pod, _)| of(pod)).min()?
-}
-
 /// Whether a Pod is known to write its blocks with fsync.
 pub(crate) fn syncs_data(pod: &Pod, view: &KubernetesView) -> bool {
     let text = pod.spec.as_ref().and_then(|spec| Source::of(spec)?.text(view));
     text.and_then(|text| setting(text, "data_fsync")) == Some("true")
 }
 
-fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
+pub(super) fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
     cluster.status.as_ref()?.running_config.as_ref()
 }
 

@@ -83,10 +83,23 @@ fn federated() -> World {
     world
 }
 
-#[rstest::rstest]
-#[case::single(left_behind())]
-#[case::federated(federated())]
-fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects(#[case] mut world: World) {
+#[test]
+fn a_site_outside_of_a_federation_is_adopted_with_a_new_rpc_timeout_and_keeps_its_pods() {
+    let mut world = left_behind();
+    let uids = |world: &World| -> Vec<Value> {
+        let kinds = KINDS.into_iter().filter(|kind| *kind != Kind::ConfigMap).chain([Kind::Pod]);
+        kinds.flat_map(|kind| world.of(kind)).map(|it| it["metadata"]["uid"].clone()).collect()
+    };
+    let before = (uids(&world), world.layout.clone());
+    world.settle();
+    assert_eq!((uids(&world), world.layout.clone()), before);
+    assert_eq!(reported(&world).0, "Converged", "{}", reported(&world).1);
+    assert!(world.of(Kind::ConfigMap).iter().any(|it| it.to_string().contains("rpc_timeout_msec = 60000")));
+}
+
+#[test]
+fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects() {
+    let mut world = federated();
     let without_status = |world: &World| -> Vec<Value> {
         let mut all: Vec<Value> = world.objects.values().cloned().collect();
         for object in &mut all {

@@ -1,6 +1,7 @@
 //! N170: notes every event other than the outage of a single node.
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::h16;
 use holdfast_crds::reports::disruption::run_hash;
 use holdfast_crds::reports::status::NodeLocalService;
 
@@ -35,6 +36,7 @@ impl History {
             self.note_counters(facts, signals, *id);
             if facts.storage.contains(id) {
                 self.note_disks(facts, *id);
+                self.note_image(facts, signals, *id);
                 self.doubt(Doubt::Crash, has_restarted && has_crashed);
                 // A node that has just started may be the one that reports who is up.
                 self.away.extend((has_restarted || !facts.up(*id) && !facts.answers(*id)).then_some(*id));
@@ -73,10 +75,7 @@ impl History {
         if node.process.replace(process.clone()).is_none_or(|before| before == process) {
             return false;
         }
-        // The process between two restarts may have received references that no observation has counted.
-        node.must_store |= node.has_restarted;
-        (node.has_restarted, node.restarted_at) = (true, Some(facts.now));
-        (node.refused, node.key_changes, node.references_received, node.bytes_written) = (0, 0, 0, Some(0));
+        (node.refused, node.key_changes, node.restarted_at) = (0, 0, Some(facts.now));
         true
     }
 
@@ -85,16 +84,18 @@ impl History {
         let node = self.nodes.entry(id).or_default();
         // A lower count is that of a new process, which the status of its Pod does not show yet.
         let has_risen = |then: &mut u64, now: u64| std::mem::replace(then, now) != now && now > 0;
-        node.bytes_written.get_or_insert(page.bytes_written);
-        let has_received = has_risen(&mut node.references_received, page.references_received);
-        node.must_store |= has_received;
-        // One observation can miss a check that moves from the deferred worker to the queue.
-        let is_empty = !page.has_checks && facts.workers(id).is_some_and(|it| it.resync.nothing_deferred());
-        node.seen_empty =
-            if node.must_store && is_empty && !has_received { node.seen_empty.min(1) + 1 } else { 0 };
         self.keys_changed |= has_risen(&mut node.key_changes, page.key_changes);
         let was_refused = has_risen(&mut node.refused, page.refused.to(facts.storage.iter().copied()));
         self.doubt(Doubt::RefusedWrite, was_refused);
+    }
+
+    fn note_image(&mut self, facts: &Facts<'_>, signals: &Signals<'_>, id: NodeId) {
+        let image_of = |id: &NodeId| signals.images.get(facts.site.pods.get(id)?.uid.as_str());
+        let Some(image) = image_of(&id) else { return };
+        let digest = h16(image);
+        let before = self.nodes.entry(id).or_default().image.replace(digest.clone());
+        let is_first = facts.storage.iter().all(|other| *other == id || image_of(other) != Some(image));
+        self.doubt(Doubt::NewImage, is_first && before.is_some_and(|before| before != digest));
     }
 
     fn note_disks(&mut self, facts: &Facts<'_>, id: NodeId) {

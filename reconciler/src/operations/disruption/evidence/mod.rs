@@ -1,4 +1,4 @@
-//! `spec.catchUp: Evidence`: allows the next stop after one table sync. Pure. Its rules, N168 to N174, are in
+//! `spec.catchUp: Evidence`: allows the next stop after one table sync and the block checks that follow it. Pure. Its rules, N168 to N174, are in
 //! `docs/src/rules/catch-up.md`.
 //!
 //! The timers of N31 keep running, and this module can only end their wait earlier. The caller stores the record, then performs the
@@ -8,10 +8,11 @@ mod doubts;
 pub(crate) mod record;
 mod round;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::reports::disruption::{Disruption, DisruptionPhase as Phase};
+use holdfast_crds::reports::running::RpcTimeout;
 use holdfast_crds::reports::status::Time;
 
 pub(crate) use self::record::Record;
@@ -37,7 +38,10 @@ pub(crate) struct Signals<'a> {
     /// The nodes whose current process has not been given clients (N20).
     pub(crate) without_clients: BTreeSet<NodeId>,
     /// The shortest RPC timeout of any process, in seconds.
-    pub(crate) rpc_timeout: Option<i64>,
+    pub(crate) shortest_timeout: Option<i64>,
+    pub(crate) longest_timeout: RpcTimeout,
+    /// The image of each Pod, by its UID.
+    pub(crate) images: BTreeMap<&'a str, &'a str>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -251,27 +255,14 @@ impl History {
         let Some(round) = self.round.as_mut().filter(|round| round.stage == Stage::Ended) else {
             return Err(Lack::Pending(syncing(self.round.as_ref(), facts)));
         };
+        // A check that has failed is an obstacle, and then a doubt.
+        round.note_checks(facts, signals);
         // A rollout takes the clients from its next member, and clients keep changing the rest.
         if !round.allows_stop {
             if !round.has_keys {
                 return Err(Lack::Pending(
                     "keys or buckets have changed, and their sync can take one RPC timeout".to_owned(),
                 ));
-            }
-            let is_untried = |id: &&NodeId| {
-                self.nodes.get(id).zip(signals.pages.get(id)).is_none_or(|(node, page)| {
-                    node.must_store
-                        && node.seen_empty < 2
-                        && node.bytes_written.is_none_or(|then| page.bytes_written <= then)
-                })
-            };
-            if let Some(id) = facts.storage.iter().find(is_untried) {
-                return Err(Lack::Pending(format!(
-                    "node {} has not stored a block since, so its disk may be read-only; upload a new object of 4 KiB or more, or \
-                     wait about {} minutes",
-                    id.short(),
-                    (2 * signals.rpc_timeout.unwrap_or_default()).max(DELETION_DELAY) / 60
-                )));
             }
             if let Some(id) = facts.storage.intersection(&signals.without_clients).next() {
                 return Err(Lack::Pending(format!("node {} does not serve clients yet", id.short())));
@@ -282,20 +273,23 @@ impl History {
                 ));
             }
         }
-        round.allows_stop = true;
-        self.forget_outages();
-        Ok(())
-    }
-
-    fn forget_outages(&mut self) {
-        for node in self.nodes.values_mut() {
-            (node.bytes_written, node.must_store, node.has_restarted) = (None, false, false);
+        if let Some(id) = facts.storage.difference(&round.done).next() {
+            let due = round.checks_due(signals);
+            return Err(Lack::Pending(if facts.now < due {
+                format!(
+                    "the tables are synced, and Garage fetches missed blocks two RPC timeouts later. The wait lasts until {due}, or \
+                     until the resync queues are empty"
+                )
+            } else {
+                format!("node {} is still checking and fetching blocks", id.short())
+            }));
         }
+        round.allows_stop = true;
+        Ok(())
     }
 
     /// The site has caught up.
     fn reset(&mut self) {
-        self.forget_outages();
         self.doubts.clear();
         (self.round, self.needs_round, self.launches, self.rounds) = (None, false, 0, 0);
     }
@@ -311,8 +305,8 @@ impl History {
         let message = match verdict {
             Ok(()) => {
                 let message = format!(
-                    "you may take one node down temporarily: all {} storage nodes are up and have synced their tables. Do not wipe \
-                     a disk based on this condition, because recent blocks may still lack a copy",
+                    "you may take one node down temporarily: all {} storage nodes are up and have the objects that they missed. Do \
+                     not wipe a disk based on this condition, because it does not verify redundancy",
                     facts.storage.len()
                 );
                 return Condition::yes(Reason::QuorumIntact, message);
@@ -325,7 +319,7 @@ impl History {
             {
                 format!(
                     "{who}: one table sync is not enough, because {why}. The wait ends when the resync queues are empty, or under \
-                 writes after about 13 minutes with the default RPC timeout"
+                 writes after about 13 minutes"
                 )
             }
             Err(Lack::Missing(why)) => {
@@ -336,8 +330,6 @@ impl History {
     }
 }
 
-/// The seconds for which the check of a deleted block stays in the queue.
-const DELETION_DELAY: i64 = 610;
 /// A stage that takes more seconds than this is not one of a small site.
 const SLOW_STAGE: i64 = 60;
 

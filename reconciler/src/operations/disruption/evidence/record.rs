@@ -22,10 +22,10 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The stored record; `None` unless the spec asks for evidence. One of another release counts as empty, so the timers apply.
+    /// The stored record; `None` if the spec asks for the timers. One of another release counts as empty, so the timers apply.
     pub(crate) fn of(cluster: &GarageCluster) -> Option<Self> {
         let stored = cluster.status.as_ref().and_then(|status| status.catch_up.as_ref());
-        (cluster.spec.catch_up == Some(CatchUp::Evidence))
+        (cluster.spec.catch_up() == CatchUp::Evidence)
             .then(|| stored.and_then(|record| Self::deserialize(record).ok()).unwrap_or_default())
     }
 
@@ -65,7 +65,7 @@ pub(crate) struct History {
     pub(crate) push: Option<Push>,
 }
 
-/// N170: an event after which an acknowledged write may be on fewer than two disks. The order is that of relevance.
+/// N170: an event after which a round and its block checks are not enough. The order is that of relevance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Doubt {
     Metadata,
@@ -73,6 +73,7 @@ pub(crate) enum Doubt {
     FileSystem,
     FullDisk,
     Crash,
+    NewImage,
     RefusedWrite,
     BlockErrors,
     Mode,
@@ -91,12 +92,13 @@ impl Doubt {
             Self::Crash => {
                 "a member restarted in its Pod soon after its last start or during a rollout, and may crash again"
             }
+            Self::NewImage => "a member is the first to run a new image, which may yet fail",
             Self::RefusedWrite => "a node has refused a write",
             Self::BlockErrors => "a node has reported a missing block",
             Self::Mode => "a node runs or ran with another consistencyMode than consistent",
             Self::Layout => "the layout is new or has changed",
             Self::Unobserved => {
-                "the site has not caught up since spec.catchUp was set or the GarageCluster was created"
+                "the site has not caught up since the operator began to collect evidence for it"
             }
             Self::SeveralAway => "several nodes were down or restarted at once",
         }
@@ -108,27 +110,18 @@ impl Doubt {
     }
 }
 
-/// One storage node or gateway at the last observation.
+/// One storage node or gateway at the last observation. Earlier releases stored further fields, which are ignored.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct Node {
     pub(crate) process: Option<String>,
+    /// A digest of its image.
+    pub(crate) image: Option<String>,
     pub(crate) data_total: Option<i64>,
     pub(crate) metadata_total: Option<i64>,
     pub(crate) refused: u64,
     pub(crate) key_changes: u64,
-    pub(crate) references_received: u64,
-    /// The bytes that it had stored when the wait began.
-    pub(crate) bytes_written: Option<u64>,
-    /// It may have received references without their blocks since a stop was last allowed.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) must_store: bool,
-    /// The successive observations of its empty queue since it last received any, up to two.
-    pub(crate) seen_empty: u8,
-    /// It has restarted since a stop was last allowed.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) has_restarted: bool,
     /// When its last restart was observed.
     pub(crate) restarted_at: Option<Time>,
     /// When its peers first heard it after its last outage.
@@ -143,7 +136,7 @@ pub(crate) struct Round {
     pub(crate) began_at: Time,
     pub(crate) stage: Stage,
     pub(crate) stage_since: Time,
-    /// The nodes that have completed the stage.
+    /// The nodes that have completed the stage. In `Ended`, those that have run the checks of the blocks that they missed.
     pub(crate) done: BTreeSet<NodeId>,
     /// The failed calls and the table workers' errors of all nodes, apart from timeouts.
     pub(crate) failures: u64,

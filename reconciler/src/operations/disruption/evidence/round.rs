@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::status::Time;
 
 use super::Signals;
 use super::record::{History, Push, Round, Stage};
@@ -15,6 +16,8 @@ use crate::site::members::keys;
 const OBSERVATION: i64 = 15;
 /// The rounds without an outage in between. A link that keeps failing would otherwise cause one every minute.
 const MAX_ROUNDS: i32 = 6;
+/// The seconds in which a check that has become due shows as a busy worker.
+const WAKES: i64 = 3;
 /// The seconds in which a node gives up a dead connection (G35), and then dials again (G2).
 const RECONNECTS: i64 = 90 + 30;
 
@@ -35,7 +38,7 @@ impl History {
         // Calls to a vanished Pod time out minutes after its successor has started (G35). They were sent before the round.
         let is_from_outage = |id: &NodeId| {
             let returned_at = self.nodes.get(id).and_then(|node| node.returned_at);
-            returned_at.zip(signals.rpc_timeout).is_some_and(|(returned_at, timeout)| {
+            returned_at.zip(signals.shortest_timeout).is_some_and(|(returned_at, timeout)| {
                 facts.now.seconds_since(round.began_at) + OBSERVATION < timeout
                     && facts.now.seconds_since(returned_at) < timeout + 2 * OBSERVATION
             })
@@ -129,6 +132,20 @@ impl Round {
     pub(super) fn awaits_gateways(&self, facts: &Facts<'_>) -> bool {
         facts.core.layout.roles.keys().any(|id| !facts.storage.contains(id))
             && facts.now.seconds_since(self.began_at) < RECONNECTS
+    }
+
+    /// When the checks of all blocks that a node missed are due (G13). Only for a round that has ended.
+    pub(super) fn checks_due(&self, signals: &Signals<'_>) -> Time {
+        signals.longest_timeout.checks_due(self.stage_since).plus_seconds(WAKES)
+    }
+
+    /// N169: notes the nodes that have run those checks. Under writes, the nodes are rarely idle together.
+    pub(super) fn note_checks(&mut self, facts: &Facts<'_>, signals: &Signals<'_>) {
+        if self.stage == Stage::Ended && facts.now >= self.checks_due(signals) {
+            let has_nothing_due =
+                |id: &&NodeId| facts.workers(**id).is_some_and(|it| it.resync.nothing_due());
+            self.done.extend(facts.storage.iter().filter(has_nothing_due));
+        }
     }
 
     /// Whether these workers of each node have now passed the test once. Under writes, the nodes rarely pass it together.

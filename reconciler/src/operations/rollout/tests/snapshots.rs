@@ -189,11 +189,16 @@ fn a_waiver_ends_the_wait_for_a_snapshot_that_never_finishes() {
     assert_eq!(site.next(), "pod-1");
 }
 
-/// A Garage whose snapshots take this long, with an RPC timeout of 300 s.
+/// A Garage whose snapshots take this long.
 #[rstest]
-#[case::just_over_the_timeout(301)]
-#[case::much_longer(4000)]
-fn a_snapshot_that_outlasts_the_rpc_timeout_counts_only_when_it_has_ended(#[case] takes: i64) {
+#[case::just_over_the_default(60, 61)]
+#[case::a_few_minutes(60, 290)]
+#[case::just_over_that_of_a_federation(300, 301)]
+#[case::much_longer(300, 4000)]
+fn a_snapshot_that_outlasts_the_rpc_timeout_counts_only_when_it_has_ended(
+    #[case] timeout: i64,
+    #[case] takes: i64,
+) {
     let mut site = Site::upgraded();
     site.pools.upgrade.pending.truncate(1);
     let (mut locked_until, mut started) = (0, 0);
@@ -205,7 +210,7 @@ fn a_snapshot_that_outlasts_the_rpc_timeout_counts_only_when_it_has_ended(#[case
             Snapshot::Locked
         } else {
             (locked_until, started) = (asked + takes, started + 1);
-            site.now += 300;
+            site.now += timeout;
             Snapshot::Continues
         };
         let state = Copied::after(site.copies.get(&run), at(asked), Ok(answer), at(site.now));

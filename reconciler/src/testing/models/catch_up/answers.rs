@@ -25,6 +25,10 @@ impl Node {
         identity(self.identity)
     }
 
+    pub(super) fn uid(&self) -> String {
+        format!("{}-{}", self.identity, self.pod)
+    }
+
     fn rows_of(&self, kind: Kind) -> u64 {
         self.rows.iter().filter(|item| item.0 == kind).count() as u64
     }
@@ -61,7 +65,8 @@ impl Node {
         });
         // At the end of its delay, the deferred worker hands over after the page was read and before the workers are.
         let deferred = if self.defers_until == now { 0 } else { self.deferred.len() as u64 };
-        let resync = worker(2, "Block resync worker #1", WorkerState::Idle, 0, Some(0));
+        let state = if self.resyncs_until > now { WorkerState::Busy } else { WorkerState::Idle };
+        let resync = worker(2, "Block resync worker #1", state, 0, Some(0));
         let blocks = [
             worker(1, "Block resync queue deferred worker", WorkerState::Idle, 0, Some(deferred)),
             Worker { persistent_errors: Some(self.errors.len() as u64), ..resync },
@@ -79,7 +84,7 @@ impl Garage {
 
     pub(super) fn site(&self) -> Site {
         let pod = |node: &Node| PodFacts {
-            uid: node.pod.to_string(),
+            uid: node.uid(),
             restarts: node.restarts,
             started_at: Some(time(node.started_at)),
         };

@@ -1,6 +1,6 @@
 //! What happens to the site. Unless a fault names a node, clients write through A, and C is the one that suffers.
 
-use super::garage::{Kind, Node, REPAIRED, RPC_TIMEOUT, SKIPPED};
+use super::garage::{Kind, LONG_TIMEOUT, Node, REPAIRED, RPC_TIMEOUT, SKIPPED};
 use super::world::{TICK, World};
 use crate::operations::disruption::evidence::Record;
 
@@ -41,12 +41,20 @@ pub(super) enum Fault {
     NewIdentity(bool),
     /// A block is on no node, and an administrator retries its error (G14).
     RetriedError,
+    /// The node returns with Garage's own RPC timeout, as before a rollout has reached it.
+    LongTimeout,
+    /// The node restarts with a shorter timeout, while the check of a missing block is queued.
+    ShorterTimeout,
+    /// The node is the first to run an image that fails after some minutes.
+    BadImage,
     CrashOnNewVersion,
     /// Outside of a rollout. With `true`, the first process of the Pod is not observed.
     CrashLoop(bool),
     SlowHashing,
     SlowSync,
     SlowDeferredWorker,
+    /// The node has missed more blocks than it fetches in a few minutes.
+    Backlog,
     FlakyLink,
     OperatorDies,
     PagesClosed,
@@ -92,7 +100,7 @@ impl World {
                 let (now, nodes) = (self.garage.now, &mut self.garage.nodes);
                 nodes[C].unreachable_until = now + 75;
                 (nodes[A].push_hangs_until, nodes[B].push_hangs_until) =
-                    (now + RPC_TIMEOUT, now + RPC_TIMEOUT);
+                    (now + LONG_TIMEOUT, now + LONG_TIMEOUT);
                 self.write(kind);
             }
             Fault::IdleGateway(kind) => {
@@ -169,8 +177,8 @@ impl World {
             }
             Fault::NewIdentity(is_missed) => {
                 self.outage(C, |it| {
-                    it.garage.nodes[C] =
-                        Node { identity: it.garage.nodes[C].identity, is_down: true, ..Node::default() }
+                    let Node { identity, has_late_checks, .. } = it.garage.nodes[C];
+                    it.garage.nodes[C] = Node { identity, has_late_checks, is_down: true, ..Node::default() };
                 });
                 self.garage.nodes[C].identity += 1;
                 self.garage.layout += 1;
@@ -185,7 +193,31 @@ impl World {
                 self.garage.nodes[A].queue.insert(item, now);
                 self.pass(TICK);
                 self.garage.nodes[A].errors.clear();
-                self.garage.nodes[A].queue.insert(item, now + RPC_TIMEOUT);
+                self.garage.nodes[A].queue.insert(item, now + 2 * LONG_TIMEOUT);
+            }
+            Fault::LongTimeout => {
+                self.outage(C, |it| it.write(Kind::Block));
+                self.garage.nodes[C].has_long_timeout = true;
+            }
+            Fault::ShorterTimeout => {
+                self.garage.nodes[C].has_long_timeout = true;
+                self.reconcile();
+                self.outage(C, |it| {
+                    let item = it.garage.write(Kind::Block, A, &[C]);
+                    let node = &mut it.garage.nodes[C];
+                    node.rows.insert(item);
+                    node.queue.insert(item, it.garage.now + 2 * LONG_TIMEOUT);
+                });
+                self.garage.nodes[C].has_long_timeout = false;
+            }
+            Fault::BadImage => {
+                self.outage(C, |_| ());
+                self.garage.nodes[C].has_new_image = true;
+                self.unstable_until = self.garage.now + 600;
+            }
+            Fault::Backlog => {
+                self.outage(C, |it| it.write(Kind::Block));
+                self.garage.nodes[C].resyncs_until = self.garage.now + 600;
             }
             Fault::CrashOnNewVersion => {
                 self.is_rolling_out = true;
@@ -217,7 +249,9 @@ impl World {
             Fault::NoClients => self.after_outage(|it, end| it.without_clients_until = end),
             Fault::Proof(is_young) => {
                 if is_young {
-                    self.write(Kind::Block);
+                    // The check must outlast the repairs of the proof.
+                    let item = self.garage.write(Kind::Block, A, &[]);
+                    self.garage.nodes[C].queue.insert(item, self.garage.now + 2 * LONG_TIMEOUT);
                 }
                 let node = &mut self.garage.nodes[C];
                 node.forgiven.append(&mut node.files);

@@ -30,8 +30,11 @@ impl Kind {
 pub(super) const REPAIRED: [Kind; 2] = [Kind::Block, Kind::Inline];
 pub(super) const SKIPPED: [Kind; 2] = [Kind::Upload, Kind::K2v];
 pub(super) const UNDELIVERED: &str = "rpc_netapp_error_counter";
-pub(super) const RPC_TIMEOUT: i64 = 300;
+pub(super) const RPC_TIMEOUT: i64 = 60;
+/// Garage's own default.
+pub(super) const LONG_TIMEOUT: i64 = 300;
 const PERIOD: i64 = 600;
+const DELETION_DELAY: i64 = 610;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 #[allow(clippy::struct_excessive_bools)]
@@ -41,6 +44,11 @@ pub(super) struct Node {
     pub(super) pod: u8,
     pub(super) restarts: i32,
     pub(super) started_at: i64,
+    pub(super) has_new_image: bool,
+    /// Its process has Garage's own RPC timeout.
+    pub(super) has_long_timeout: bool,
+    /// Each block is like one that was deleted and referenced again, whose check waits for that of the deletion (G24).
+    pub(super) has_late_checks: bool,
     pub(super) rows: BTreeSet<Item>,
     pub(super) files: BTreeSet<Item>,
     /// Files that exist without their content (G12).
@@ -52,6 +60,8 @@ pub(super) struct Node {
     pub(super) deferred: BTreeMap<Item, i64>,
     pub(super) defers_until: i64,
     pub(super) hashes_until: i64,
+    /// Its resync worker is busy with a backlog.
+    pub(super) resyncs_until: i64,
     /// Its peers still use the connection to its previous address.
     pub(super) unreachable_until: i64,
     /// Its own sync of the keys waits on such a connection.
@@ -85,6 +95,10 @@ pub(super) struct Garage {
 }
 
 impl Node {
+    pub(super) const fn rpc_timeout(&self) -> i64 {
+        if self.has_long_timeout { LONG_TIMEOUT } else { RPC_TIMEOUT }
+    }
+
     fn count(&mut self, series: String) {
         *self.counters.entry(series).or_default() += 1;
     }
@@ -92,7 +106,8 @@ impl Node {
     fn insert(&mut self, item: Item, now: i64) {
         if self.rows.insert(item) {
             self.count(format!("table_internal_update_counter{{table_name=\"{}\"}}", item.0.table()));
-            self.deferred.extend((item.0 == Kind::Block).then_some((item, now + 2 * RPC_TIMEOUT)));
+            let delay = if self.has_late_checks { DELETION_DELAY } else { 2 * self.rpc_timeout() };
+            self.deferred.extend((item.0 == Kind::Block).then_some((item, now + delay)));
         }
     }
 
@@ -100,7 +115,6 @@ impl Node {
         if !self.is_read_only {
             self.files.insert(item);
             self.truncated.extend(self.is_full.then_some(item));
-            self.count("block_bytes_written".to_owned());
         }
         !self.is_read_only
     }
@@ -164,7 +178,7 @@ impl Garage {
                     self.count_call("rpc_garage_error_counter", "block/manager.rs/Rpc", from, to);
                 }
             } else {
-                self.in_flight.push((now + RPC_TIMEOUT, from, to));
+                self.in_flight.push((now + self.nodes[from].rpc_timeout(), from, to));
             }
         }
         item
@@ -247,7 +261,7 @@ impl Garage {
         let due: Vec<Item> = node
             .queue
             .iter()
-            .filter(|(_, due)| **due <= now && !node.is_down)
+            .filter(|(_, due)| **due <= now && !node.is_down && node.resyncs_until <= now)
             .map(|(item, _)| *item)
             .collect();
         for item in due {
@@ -264,7 +278,7 @@ impl Garage {
         }
     }
 
-    /// Without any one node, every acknowledged item is readable, writes succeed, and no deleted key works.
+    /// Every object has all its copies, unless its check is late. Without any one node, every acknowledged item is readable, writes succeed, and no deleted key works.
     pub(super) fn survives_a_stop(&self) -> bool {
         let has_two = |test: &dyn Fn(&Node) -> bool| self.nodes.iter().filter(|node| test(node)).count() >= 2;
         self.nodes.iter().all(|node| !node.is_down && !node.is_read_only)
@@ -272,6 +286,10 @@ impl Garage {
             && self.gateway_reconnects.is_none_or(|at| at <= self.now)
             && self.acknowledged.iter().all(|item| {
                 has_two(&|node| node.rows.contains(item)) && has_two(&|node| node.can_serve(*item))
+            })
+            && self.everywhere(|node, item| {
+                !REPAIRED.contains(&item.0)
+                    || node.rows.contains(&item) && (node.has_late_checks || node.can_serve(item))
             })
     }
 

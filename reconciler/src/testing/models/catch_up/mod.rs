@@ -21,7 +21,7 @@ use crate::operations::disruption::evidence::record::Doubt;
 const MISSED_BLOCK: Fault = Fault::Outage(B, Kind::Block);
 const MISSED_UPLOAD: Fault = Fault::Outage(C, Kind::Upload);
 
-const FAULTS: [Fault; 35] = [
+const FAULTS: [Fault; 39] = [
     MISSED_BLOCK,
     MISSED_UPLOAD,
     Fault::Outage(C, Kind::K2v),
@@ -45,12 +45,16 @@ const FAULTS: [Fault; 35] = [
     Fault::NewIdentity(false),
     Fault::NewIdentity(true),
     Fault::RetriedError,
+    Fault::LongTimeout,
+    Fault::ShorterTimeout,
+    Fault::BadImage,
     Fault::CrashOnNewVersion,
     Fault::CrashLoop(false),
     Fault::CrashLoop(true),
     Fault::SlowHashing,
     Fault::SlowSync,
     Fault::SlowDeferredWorker,
+    Fault::Backlog,
     Fault::FlakyLink,
     Fault::OperatorDies,
     Fault::PagesClosed,
@@ -111,8 +115,8 @@ impl Model for CatchUp {
             Property::always(CAUGHT_UP, |_, it: &State| !it.world.broken.contains(CAUGHT_UP)),
             Property::always(PROVEN, |_, it: &State| !it.world.broken.contains(PROVEN)),
             Property::always(LAUNCH, |_, it: &State| !it.world.broken.contains(LAUNCH)),
-            Property::sometimes("a stop is allowed while a block is missing", |_, it: &State| {
-                it.world.reason == "QuorumIntact" && !it.world.garage.has_caught_up()
+            Property::sometimes("a stop is allowed before the wait has ended", |_, it: &State| {
+                it.world.reason == "QuorumIntact"
             }),
             Property::sometimes("a proof ends early", |_, it: &State| it.world.has_proven_early),
         ]
@@ -140,7 +144,6 @@ fn no_early_answer_is_wrong_after_any_two_faults() {
 }
 
 #[rstest]
-#[case(Bug::AnyMode, &[Fault::DangerousMode], STOP)]
 #[case(Bug::TrustCounters, &[Fault::SenderDies], CAUGHT_UP)]
 #[case(Bug::TrustIdleWorkers, &[Fault::Proof(true)], PROVEN)]
 #[case(Bug::CountChecks, &[Fault::Proof(true)], PROVEN)]
@@ -153,14 +156,9 @@ fn no_early_answer_is_wrong_after_any_two_faults() {
 #[case(Bug::Forget(Doubt::Crash), &[Fault::CrashOnNewVersion], STOP)]
 #[case(Bug::Forget(Doubt::Crash), &[Fault::CrashLoop(true)], STOP)]
 #[case(Bug::ForgetLastStart, &[Fault::CrashLoop(false)], STOP)]
-#[case(Bug::IgnoreGateways, &[Fault::IdleGateway(Kind::Block)], STOP)]
 #[case(Bug::IgnoreGateways, &[Fault::IdleGateway(Kind::Inline)], STOP)]
-#[case(Bug::Forget(Doubt::RefusedWrite), &[Fault::TurnsReadOnly], STOP)]
 #[case(Bug::Forget(Doubt::BlockErrors), &[Fault::RetriedError], STOP)]
-#[case(Bug::Forget(Doubt::Mode), &[Fault::DangerousMode], STOP)]
-#[case(Bug::Forget(Doubt::Layout), &[MISSED_BLOCK, Fault::NewIdentity(false), MISSED_BLOCK], STOP)]
 #[case(Bug::Forget(Doubt::Unobserved), &[MISSED_BLOCK, Fault::EmptiedUnrecorded, MISSED_BLOCK], STOP)]
-#[case(Bug::Forget(Doubt::SeveralAway), &[Fault::PowerCut], STOP)]
 #[case(Bug::IgnoreWorker("Merkle"), &[Fault::SlowHashing], CAUGHT_UP)]
 #[case(Bug::IgnoreWorker("object sync"), &[Fault::SlowSync], CAUGHT_UP)]
 #[case(Bug::IgnoreWorker("key sync"), &[Fault::VanishedPod(Kind::KeyDeletion)], STOP)]
@@ -170,8 +168,12 @@ fn no_early_answer_is_wrong_after_any_two_faults() {
 #[case(Bug::IgnoreFailedCalls, &[Fault::FlakyLink], CAUGHT_UP)]
 #[case(Bug::IgnoreTimeouts, &[Fault::QuickRestart, Fault::Timeout], CAUGHT_UP)]
 #[case(Bug::IgnoreKeys, &[Fault::VanishedPod(Kind::KeyDeletion)], STOP)]
-#[case(Bug::IgnoreReceivedReferences, &[Fault::ReturnsReadOnly], STOP)]
-#[case(Bug::IgnoreSecondRestart, &[Fault::ReturnsReadOnlyTwice], STOP)]
+#[case(Bug::TrustRound, &[MISSED_BLOCK], STOP)]
+#[case(Bug::TrustRound, &[Fault::ReturnsReadOnly], STOP)]
+#[case(Bug::TrustSpec, &[Fault::LongTimeout], STOP)]
+#[case(Bug::ForgetEarlierTimeout, &[Fault::ShorterTimeout], STOP)]
+#[case(Bug::IgnoreWorker("resync worker #1"), &[Fault::Backlog], STOP)]
+#[case(Bug::Forget(Doubt::NewImage), &[Fault::BadImage], STOP)]
 #[case(Bug::IgnoreSkippedTables, &[Fault::Outage(C, Kind::K2v)], CAUGHT_UP)]
 #[case(Bug::IgnoreSkippedTables, &[MISSED_UPLOAD, Fault::Proof(false)], PROVEN)]
 #[case(Bug::IgnoreClients, &[Fault::NoClients], STOP)]
@@ -185,4 +187,26 @@ fn each_missing_guard_and_each_unsound_shortcut_gives_a_wrong_answer(
 ) {
     let faults = faults.iter().map(|fault| vec![*fault]).collect();
     catches(&format!("{bug:?}"), CatchUp { faults, bug: Some(bug) }, property);
+}
+
+/// The block checks make up for these events too, unless they are late.
+#[rstest]
+#[case(Bug::AnyMode, &[Fault::DangerousMode])]
+#[case(Bug::Forget(Doubt::Mode), &[Fault::DangerousMode])]
+#[case(Bug::Forget(Doubt::RefusedWrite), &[Fault::TurnsReadOnly])]
+#[case(Bug::Forget(Doubt::Layout), &[MISSED_BLOCK, Fault::NewIdentity(false)])]
+#[case(Bug::Forget(Doubt::SeveralAway), &[Fault::PowerCut])]
+fn a_block_whose_check_is_late_keeps_its_quorum_only_because_of_the_doubts(
+    #[case] bug: Bug,
+    #[case] faults: &[Fault],
+) {
+    for bug in [None, Some(bug)] {
+        let mut world = World::new(bug);
+        world.garage.nodes.iter_mut().for_each(|node| node.has_late_checks = true);
+        for fault in faults {
+            world.suffer(*fault);
+            (0..17).for_each(|_| world.pass(TICK));
+        }
+        assert_eq!(world.broken.contains(STOP), bug.is_some(), "{}", world.message);
+    }
 }

@@ -34,17 +34,30 @@ impl World {
         self.until(|it| it.reason == reason)
     }
 
+    /// As [`Self::until_reason`], while clients keep the queues from becoming empty.
+    fn under_writes_until(&mut self, reason: &str) -> i64 {
+        let begun = self.garage.now;
+        while self.reason != reason {
+            assert!(self.garage.now - begun < 2000, "{}: {}", self.reason, self.message);
+            self.garage.write(Kind::Block, 0, &[]);
+            self.pass(TICK);
+        }
+        assert!(self.broken.is_empty(), "{:?}", self.broken);
+        self.garage.now - begun
+    }
+
     fn verified_at(&self) -> Option<Time> {
         verified_at(self.status().proof.as_ref())
     }
 }
 
 #[test]
-fn one_round_allows_the_next_stop_and_starts_the_wait_for_the_blocks() {
+fn the_next_stop_follows_one_round_and_the_checks_of_the_missed_blocks() {
     let mut world = World::after(MISSED_BLOCK);
-    assert_eq!(world.until_reason("QuorumIntact"), 75);
+    assert_eq!(world.under_writes_until("QuorumIntact"), 210);
+    assert!(world.garage.has_caught_up());
     let record = world.status().evidence.clone();
-    for _ in 0..42 {
+    for _ in 0..33 {
         world.garage.write(Kind::Block, 0, &[]);
         world.pass(TICK);
         assert_eq!(
@@ -57,10 +70,47 @@ fn one_round_allows_the_next_stop_and_starts_the_wait_for_the_blocks() {
 }
 
 #[test]
+fn a_single_write_during_an_outage_needs_no_further_upload() {
+    let mut world = World::new(None);
+    world.garage.nodes[C].is_down = true;
+    world.garage.write(Kind::Block, 0, &[]);
+    world.pass(TICK);
+    world.garage.start(C);
+    assert!(world.until(|it| it.reason == "AllCaughtUp") <= 210);
+}
+
+#[test]
+fn the_stop_waits_for_a_backlog_and_for_checks_that_a_longer_timeout_has_scheduled() {
+    for (fault, says, seconds) in [
+        (Fault::Backlog, "is still checking and fetching blocks", 600),
+        (Fault::LongTimeout, "two RPC timeouts later", 690),
+        (Fault::ShorterTimeout, "two RPC timeouts later", 600),
+    ] {
+        let mut world = World::after(fault);
+        let waited = world.until(|it| it.message.contains(says)) + world.under_writes_until("QuorumIntact");
+        assert_eq!((waited, world.garage.has_caught_up()), (seconds, true), "{fault:?}");
+    }
+}
+
+#[test]
+fn only_the_first_member_with_a_new_image_keeps_the_full_wait() {
+    let mut world = World::after(Fault::BadImage);
+    world.until(|it| it.message.contains("the first to run a new image"));
+    assert!(world.until(|it| it.reason != "CatchingUp") >= 1390);
+    for x in [0, 1] {
+        world.garage.start(x);
+        world.garage.nodes[x].has_new_image = true;
+        world.reconcile();
+        assert_eq!(world.under_writes_until("QuorumIntact"), 210);
+    }
+}
+
+#[test]
 fn calls_to_a_vanished_pod_that_time_out_later_do_not_repeat_the_round() {
-    let mut world = World::after(Fault::VanishedPod(Kind::Inline));
-    assert_eq!(world.until_reason("QuorumIntact"), 135);
-    world.until(|it| it.reason != "QuorumIntact");
+    let mut world = World::new(None);
+    world.garage.nodes.iter_mut().for_each(|node| node.has_long_timeout = true);
+    world.suffer(Fault::VanishedPod(Kind::Inline));
+    world.until_reason("AllCaughtUp");
     assert_eq!((world.reason, world.rounds, world.garage.in_flight.len()), ("AllCaughtUp", 1, 0));
 }
 
@@ -84,11 +134,11 @@ fn a_round_is_launched_three_times_and_then_the_timers_apply() {
 fn no_round_is_launched_at_a_first_observation_in_a_federation_or_over_suspect_metadata() {
     type Change = fn(&mut World);
     let cases: [(Change, &str); 4] = [
-        (|it| it.edit(|status| status.evidence = Record::default()), "since spec.catchUp was set"),
+        (|it| it.edit(|status| status.evidence = Record::default()), "began to collect evidence"),
         // Another release has followed an outage meanwhile.
         (
             |it| it.edit(|status| status.disruption.as_mut().unwrap().disturbed_at = None),
-            "since spec.catchUp was set",
+            "began to collect evidence",
         ),
         (|it| it.is_federated = true, "no effect in a federation"),
         (|it| it.suspects_metadata = true, "may have lost metadata"),
@@ -124,7 +174,7 @@ fn a_link_that_keeps_failing_gets_six_rounds_until_the_next_outage() {
     }
     assert_eq!(world.rounds, 6);
     world.suffer(MISSED_BLOCK);
-    assert_eq!(world.until_reason("QuorumIntact"), 75);
+    assert_eq!(world.under_writes_until("QuorumIntact"), 210);
 }
 
 /// After a hold, no round delivers the write either.
@@ -165,9 +215,9 @@ fn only_the_first_crash_of_a_member_gets_the_short_wait() {
 
 #[test]
 fn a_site_with_a_gateway_waits_until_it_has_reconnected() {
-    let mut world = World::after(Fault::IdleGateway(Kind::Block));
+    let mut world = World::after(Fault::IdleGateway(Kind::Inline));
     world.until(|it| it.message.contains("gateways have reconnected"));
-    assert!(world.until_reason("QuorumIntact") <= 120);
+    assert!(world.until_reason("AllCaughtUp") <= 120);
 }
 
 /// As when `--end-early` is added to a command that resumes its proof.
@@ -201,7 +251,7 @@ fn a_doubt_ends_when_the_site_has_caught_up() {
     let mut world = World::after(Fault::EmptiedDuringHold);
     assert!(world.until_reason("AllCaughtUp") >= 1390);
     world.suffer(MISSED_BLOCK);
-    assert_eq!(world.until_reason("QuorumIntact"), 75);
+    assert_eq!(world.under_writes_until("QuorumIntact"), 210);
 }
 
 #[test]
@@ -242,5 +292,9 @@ fn every_record_is_read_back_and_one_of_another_release_counts_as_empty() {
         it.reason == "AllCaughtUp"
     });
     assert_eq!(read("Evidence", json!({"history": {"doubts": ["Later"]}})), Some(Record::default()));
-    assert_eq!(read("Later", json!({})), None);
+    assert_eq!(read("Timers", json!({})), None);
+    let id = world.garage.nodes[C].id();
+    let node = json!({"refused": 1, "referencesReceived": 2, "bytesWritten": 3, "mustStore": true, "seenEmpty": 1, "hasRestarted": true});
+    let earlier = read("Evidence", json!({"history": {"doubts": ["Hold"], "nodes": {id.to_string(): node}}}));
+    assert_eq!(earlier.unwrap().history.unwrap().nodes[&id].refused, 1);
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::reports::disruption::Disruption;
+use holdfast_crds::reports::running::RpcTimeout;
 use holdfast_crds::reports::status::{NodeLocalService, Redundancy};
 use serde::Serialize;
 use serde_json::json;
@@ -20,7 +21,8 @@ use crate::testing::sim::world::time;
 
 pub(super) const TICK: i64 = 15;
 
-pub(super) const STOP: &str = "a stop that is allowed early fails no client";
+pub(super) const STOP: &str =
+    "a stop that is allowed early fails no client, and every object has all its copies";
 pub(super) const CAUGHT_UP: &str = "nodes that have caught up early have every row and file";
 pub(super) const PROVEN: &str = "a proof that ends early has every row and file";
 pub(super) const LAUNCH: &str = "no round is launched over a dead connection";
@@ -42,8 +44,11 @@ pub(super) enum Bug {
     IgnoreFailedCalls,
     IgnoreTimeouts,
     IgnoreKeys,
-    IgnoreReceivedReferences,
-    IgnoreSecondRestart,
+    /// The stop does not wait for the checks of the missed blocks.
+    TrustRound,
+    /// Every check counts as scheduled with the timeout of the spec.
+    TrustSpec,
+    ForgetEarlierTimeout,
     ForgetLastStart,
     IgnoreGateways,
     IgnoreSkippedTables,
@@ -59,6 +64,7 @@ pub(super) struct Status {
     pub(super) disruption: Option<Disruption>,
     pub(super) evidence: Record,
     pub(super) proof: Option<Redundancy>,
+    rpc_timeout: Option<RpcTimeout>,
     /// The record of an operator that waits for the timers.
     timers: Option<Disruption>,
 }
@@ -180,6 +186,10 @@ impl World {
             timings: &settings.timings,
         };
         let lacks_clients = self.without_clients_until > second;
+        let longest_timeout = self.longest_timeout(status.rpc_timeout);
+        status.rpc_timeout = Some(longest_timeout);
+        let images =
+            self.garage.nodes.each_ref().map(|it| (it.uid(), if it.has_new_image { "new" } else { "old" }));
         let signals = Signals {
             pages: &pages,
             failed_reads,
@@ -195,7 +205,9 @@ impl World {
                 .filter(|_| lacks_clients && self.bug != Some(Bug::IgnoreClients))
                 .into_iter()
                 .collect(),
-            rpc_timeout: Some(RPC_TIMEOUT),
+            shortest_timeout: self.garage.nodes.iter().map(Node::rpc_timeout).min(),
+            longest_timeout,
+            images: images.iter().map(|(uid, image)| (uid.as_str(), *image)).collect(),
         };
         let by_timers = disruption::step(&input, &FailedReads::default(), status.timers.as_ref());
         let (decision, outcome) =
@@ -221,6 +233,16 @@ impl World {
             status.evidence = status.evidence.launched(now);
         }
         self.status = Stored::new(Some(status));
+    }
+
+    fn longest_timeout(&self, previous: Option<RpcTimeout>) -> RpcTimeout {
+        let running = self.garage.nodes.iter().map(Node::rpc_timeout).max().unwrap();
+        match (self.bug, previous) {
+            (Some(Bug::TrustRound), _) => RpcTimeout::new(0),
+            (Some(Bug::TrustSpec), _) => RpcTimeout::new(RPC_TIMEOUT),
+            (Some(Bug::ForgetEarlierTimeout), _) | (_, None) => RpcTimeout::new(running),
+            (_, Some(previous)) => previous.follow(running, time(self.garage.now)),
+        }
     }
 
     fn expect(&mut self, property: &'static str, holds: bool) {
@@ -279,7 +301,6 @@ impl World {
                 Bug::IgnoreFailedCalls => page.failed = none.failed.clone(),
                 Bug::IgnoreTimeouts => page.timed_out = none.timed_out.clone(),
                 Bug::IgnoreKeys => page.key_changes = 0,
-                Bug::IgnoreReceivedReferences => page.references_received = 0,
                 Bug::IgnoreSkippedTables => page.skipped = none.skipped.clone(),
                 Bug::IgnoreFailedRefill => {
                     page.skipped.iter_mut().for_each(|it| it.failed = none.failed.clone());
@@ -289,9 +310,6 @@ impl World {
         }
         match bug {
             Bug::Forget(doubt) => history.doubts.retain(|it| *it != doubt),
-            Bug::IgnoreSecondRestart => {
-                history.nodes.values_mut().for_each(|node| node.has_restarted = false);
-            }
             Bug::ForgetLastStart => history.nodes.values_mut().for_each(|node| node.restarted_at = None),
             Bug::IgnoreGateways => {
                 view.core.as_mut().unwrap().layout.roles.retain(|_, role| role.capacity.is_some());
