@@ -1,7 +1,8 @@
-//! Admits a connection: its slot, its TLS handshake and its idle timer.
+//! Admits a connection: its slot, its TLS handshake, its idle timer and its limit of cancelled requests.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use axum::middleware::AddExtension;
@@ -20,18 +21,41 @@ use tower::Layer as _;
 
 use crate::config::Config;
 use crate::limits::{Place, Places};
-use crate::server::Shared;
+use crate::server::{STREAMS, Shared};
+
+/// How many more started requests a connection may cancel than it has had answered. h2 itself counts only the streams that are reset
+/// before they start.
+const CANCELLED: u32 = 2 * STREAMS;
 
 /// An open connection. Each of its requests carries it as an extension.
 pub(crate) struct Connection {
     pub peer: IpAddr,
     last_request: watch::Sender<Instant>,
     idle_timer: OnceLock<AbortOnDropHandle<()>>,
+    /// The requests that are in flight or were cancelled, less one for each answer since.
+    unanswered: AtomicU32,
     open: Gauge,
     _place: Place,
 }
 
 impl Connection {
+    /// Counts a request, and drops a connection that opens streams only to reset them.
+    pub(crate) fn begin_request(&self, connection: &ConnectionShutdown, shared: &Shared) {
+        if self.unanswered.fetch_add(1, Ordering::Relaxed) == CANCELLED + STREAMS {
+            shared.metrics.connection("only_cancels");
+            if let Some(connections) = shared.lines.cancelling_connections.due(Instant::now()) {
+                tracing::info!(peer = %self.peer, connections, "dropping a connection that only cancels its requests");
+            }
+            connection.shutdown();
+        }
+    }
+
+    /// An answer also makes up for one cancelled request, so a client that cancels a few slow ones stays connected.
+    pub(crate) fn end_request(&self) {
+        let count = self.unanswered.load(Ordering::Relaxed);
+        self.unanswered.store(count.saturating_sub(2), Ordering::Relaxed);
+    }
+
     /// Closes the connection unless another request begins in time. hyper has no such limit for HTTP/2.
     pub(crate) fn restart_idle_timer(&self, connection: ConnectionShutdown, config: &Config) {
         self.last_request.send_replace(Instant::now());
@@ -94,6 +118,7 @@ impl Acceptor {
             peer,
             last_request: watch::Sender::new(Instant::now()),
             idle_timer: OnceLock::new(),
+            unanswered: AtomicU32::new(0),
             open: metrics.open_connections.clone(),
             _place: place,
         })

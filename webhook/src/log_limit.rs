@@ -47,6 +47,7 @@ pub(crate) struct Lines {
     pub refused_handshakes: LogLimiter,
     pub silent_connections: LogLimiter,
     pub stalled_connections: LogLimiter,
+    pub cancelling_connections: LogLimiter,
     pub refused_requests: LogLimiter,
     pub refused_reviews: LogLimiter,
     pub undecided_reviews: LogLimiter,

@@ -110,10 +110,12 @@ async fn observe(
 ) -> Response {
     let (begun, name, shared) = (Instant::now(), route.name, &route.shared);
     let (version, span) = (request.version(), spans::request(name));
+    connection.begin_request(&shutdown, shared);
     connection.restart_idle_timer(shutdown, &shared.config);
     request.extensions_mut().insert(span.clone());
 
     let response = next.run(request).await;
+    connection.end_request();
     // The layers of tower-http answer with little more than a status.
     let mut response = match response.status() {
         StatusCode::PAYLOAD_TOO_LARGE => route.too_large().into_response(),

@@ -34,7 +34,7 @@ const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
 /// Streams of HTTP/2 that a connection may have open at once.
-const STREAMS: u32 = 250;
+pub(crate) const STREAMS: u32 = 250;
 
 /// Why the server cannot run.
 #[derive(Debug, thiserror::Error)]

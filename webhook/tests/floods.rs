@@ -228,6 +228,7 @@ async fn streams_that_are_reset_once_they_are_begun_cost_nobody_else_anything() 
     };
     let (connections, grew) = during("late resets", |process| over_and_over(process, 100, true, apart)).await;
     println!("{connections} connections for 25,000 resets");
+    assert!(connections > 1, "nobody who cancels everything is sent away");
     assert!(grew < 16 * MEBIBYTE, "{grew}");
 }
 
