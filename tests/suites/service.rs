@@ -22,6 +22,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLACED: &str = "NodeLocalIdentityReplaced";
 
+use crate::traffic::a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage;
+
 pub(crate) fn suite() -> Suite {
     Suite::sequence(
         bed::Options::default(),
@@ -36,6 +38,11 @@ pub(crate) fn suite() -> Suite {
             test!(Soak, a_hold_waits_while_two_others_cannot_reach_each_other),
             test!(Soak, a_label_that_returns_during_a_hold_is_removed_again_and_counted),
             test!(Soak, a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
+            // It has its own namespaces and Nodes, and only shares the control plane.
+            test!(
+                Ci,
+                a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage
+            ),
             test!(Ci, no_secret_is_in_anything_that_the_bed_produced),
         ],
     )

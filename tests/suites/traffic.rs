@@ -20,13 +20,9 @@ pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options::default(),
         vec![
-            test!(Ci, sites_of_the_newest_and_the_oldest_garage_come_up),
+            test!(Soak, sites_of_the_newest_and_the_oldest_garage_come_up),
             test!(Soak, a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage),
             test!(Soak, unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables),
-            test!(
-                Ci,
-                a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage
-            ),
         ],
     )
 }
@@ -107,9 +103,10 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
 }
 
 /// Without the operator's protection, the same return loses the object, as the suite `bed` shows.
-async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage(
+pub(crate) async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
+    sites_of_the_newest_and_the_oldest_garage_come_up(bed.clone()).await?;
     let one = async |number: usize, garage: &str| -> TestResult {
         let site = site(number, garage);
         let members = site.members(&bed).await?;
