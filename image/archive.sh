@@ -109,7 +109,7 @@ cat >"$layout/index.json" <<EOF
     "mediaType": "application/vnd.oci.image.manifest.v1+json", "digest": "sha256:$digest", "size": $size,
     "platform": {"architecture": "$architecture", "os": "linux"},
     "annotations": {
-      "io.containerd.image.name": "ghcr.io/garage-holdfast/garage-holdfast:$version",
+      "io.containerd.image.name": "registry.invalid/garage-holdfast:$version",
       "org.opencontainers.image.ref.name": "$version"
     }
   }]

@@ -1,9 +1,9 @@
 # README.md lists all values. values.schema.json validates them and rejects unknown ones.
 
 image:
-  # This default is not published, and the project does not control its address. Build the image with `make image`, and set this to
-  # the repository that you pushed it to.
-  repository: ghcr.io/garage-holdfast/garage-holdfast
+  # Nothing can be pulled from this default, which is the name in the archive of `make image`. Set it to the repository that you
+  # pushed that image to.
+  repository: registry.invalid/garage-holdfast
   # Defaults to the chart's appVersion.
   tag: ""
   # Pins the image, as sha256:HEX. It takes precedence over the tag, so change it with every upgrade.

@@ -122,10 +122,7 @@ fn nothing_sends_a_user_to_an_address_that_the_project_does_not_control() {
         files.iter().filter(|(_, text)| text.contains(&address)).map(|(path, _)| path.as_str()).collect()
     };
     assert_eq!(naming("github.com"), [""; 0]);
-    // The chart's default image, and the name under which `make image` can be loaded onto a Node to match it.
-    let described = ["README.md", "templates/NOTES.txt", "values.yaml"]
-        .map(|file| format!("charts/garage-holdfast/{file}"));
-    assert_eq!(naming("ghcr.io"), [&described[0], &described[1], &described[2], "image/archive.sh"]);
+    assert_eq!(naming("ghcr.io"), [""; 0]);
 }
 
 /// Every row of a table has as many cells as its header.
