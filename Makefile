@@ -252,8 +252,8 @@ soak-kubelets: # A pool on real kubelets, on the oldest and on a newer Kubernete
 	tests/suite.sh kubelet
 	HOLDFAST_KUBERNETES=1.34.3 tests/suite.sh kubelet
 
-soak-drains: # Members on claims on real kubelets: drains, holds and dead Nodes
-	tests/suite.sh kubelet_claims
+soak-drains: # Members on claims on real kubelets: the shortest manifest, drains, holds and dead Nodes
+	tests/suite.sh kubelet_defaults kubelet_claims
 
 soak-unattended: # Real kubelets: a start without the operator, a replacement after one apply, and a rebuild whose plugin is killed
 	tests/suite.sh kubelet_unattended

@@ -1,4 +1,4 @@
-# A site on tainted storage Nodes with two data disks each. It uses SQLite, takes a metadata snapshot
+# A site on tainted storage Nodes with two data disks each. It takes a metadata snapshot
 # every six hours, and reads each member's zone from a Node label.
 #
 # It needs the same preparation as site.yaml, with the Secret site-b-admin.
@@ -11,9 +11,6 @@ spec:
   image: dxflrs/garage:v2.5.0
   replication:
     factor: 3
-  # Choose the engine now: changing it later takes manual work on every member.
-  database:
-    engine: sqlite
   zoneFrom:
     nodeLabel: topology.kubernetes.io/zone
   admin:

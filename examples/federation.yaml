@@ -1,7 +1,6 @@
 # One of three sites of a federation: see docs/src/federation.md. The other two differ in spec.zone, and are Followers.
 #
 # Before you apply it, create the namespace and the Secrets store-admin and store-rpc, with the same values on every site.
-# claims.yaml has further settings that a site in production should have.
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster
 metadata:

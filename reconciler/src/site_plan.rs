@@ -46,8 +46,7 @@ pub(crate) fn secrets_to_read(
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
     let kept = running_config::as_recorded(&site, cluster);
     let kept = factor_change::as_changed(kept.as_ref().unwrap_or(&site), cluster).or(kept);
-    let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
-    let forms = || kept.iter().chain(&inherited).chain([&site]);
+    let forms = || kept.iter().chain([&site]);
     let defaulted: Vec<Site> =
         forms().filter_map(|site| snapshot_default::other_form(site, cluster)).collect();
     forms().chain(&defaulted).flat_map(|site| secrets::to_read(site, have)).collect()

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::catch_up::reboots;
+use crate::defaults;
 use crate::steps::{Admin, Result, WITHIN, eventually, manual};
 use holdfast_tests::bed::kubelets::{Kubelets, SANDBOX_IMAGE, Setup};
 use holdfast_tests::bed::{self, Bed, assets, tools};
@@ -50,6 +51,7 @@ struct Scenario {
 pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
+        test!(Ci, the_example_leaks_nothing_and_survives_a_power_cut),
         test!(Ci, a_mistyped_image_permits_no_drain),
         test!(Ci, two_nodes_are_drained_and_rebooted_in_a_row_under_writes),
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
@@ -189,6 +191,20 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     .await?;
     let moved = admin.member_on("kn-2").await?;
     *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, moved });
+    Ok(())
+}
+
+async fn the_example_leaks_nothing_and_survives_a_power_cut(_: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    defaults::leaks_nothing(&scenario.admin, &scenario.load).await?;
+    defaults::survives_a_power_cut(
+        &scenario.admin,
+        &scenario.nodes,
+        &["kn-1", "kn-2", "kn-3"],
+        &scenario.load,
+    )
+    .await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 

@@ -11,6 +11,7 @@ mod cert_manager;
 mod claims;
 mod clients;
 mod content;
+mod defaults;
 mod disk_failures;
 mod factor;
 mod federation;
@@ -87,6 +88,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("ordinary", ordinary::suite()),
         ("writes", writes::suite()),
         ("kubelet", kubelet::suite()),
+        ("kubelet_defaults", defaults::suite()),
         ("kubelet_copies", kubelet_copies::suite()),
         ("agent", agent::suite()),
         ("bed", bed::suite()),

@@ -29,6 +29,7 @@ pub(crate) fn suite() -> Suite {
         vec![
             test!(Ci, a_new_site_starts_no_member_while_its_service_is_that_of_another_garage),
             test!(Ci, the_only_member_keeps_its_layout_after_a_timeout_and_gets_a_lost_one_back),
+            test!(Ci, the_only_member_restarts_once_for_new_defaults_unless_the_site_says_on_delete),
             test!(Ci, a_secret_has_the_region_that_the_member_runs_with),
             test!(Soak, a_correction_reaches_the_only_member_in_a_crash_loop),
             test!(Ci, a_member_starts_after_the_certificate_of_kubernetes_was_renewed),
@@ -307,5 +308,28 @@ async fn the_manual_moves_the_only_member_to_another_storage_class(bed: Arc<Bed>
     }
     follow(1).await?;
     follow(2).await?;
+    small.leave().await
+}
+
+async fn the_only_member_restarts_once_for_new_defaults_unless_the_site_says_on_delete(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let small = Small::take(&bed).await?;
+    let admin = &small.admin;
+    let uid = async || admin.kubectl(&format!("get pod {MEMBER}-0 -o jsonpath={{.metadata.uid}}")).await;
+    let before = uid().await?;
+    admin.edit(json!({"updateStrategy": {"type": "OnDelete"}})).await?;
+    // The Pod then looks like one of an earlier release.
+    let marks = "garage.rajsingh.info/pod-defaults- garage.rajsingh.info/pod-spec-hash=earlier";
+    admin.kubectl(&format!("annotate --overwrite pod {MEMBER}-0 {marks}")).await?;
+    admin.site.wait_reason(&bed, "StorageRolloutReady", "OnDelete", WITHIN).await?;
+    bed.wait_until_idle(&admin.site, WITHIN).await?;
+    assert_eq!(uid().await?, before);
+
+    admin.edit(json!({"updateStrategy": null})).await?;
+    until("the member has a new Pod", async || Ok(uid().await? != before)).await?;
+    let restarted = uid().await?;
+    admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", WITHIN).await?;
+    assert_eq!(uid().await?, restarted);
     small.leave().await
 }

@@ -1,9 +1,11 @@
 //! An upgrade from the last release, whose operator, plugin and chart create the site. `tests/last-release.sh` builds them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt as _, TryStreamExt as _};
+use holdfast_tests::balancer::Balancer;
 use holdfast_tests::bed::tools::{chart, workspace};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims;
@@ -14,6 +16,7 @@ use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, ListParams, ResourceExt as _};
+use kube::runtime::{WatchStreamExt as _, watcher};
 use serde_json::{Value, json};
 
 use crate::buckets::support::{BUCKET, KEY, World};
@@ -31,7 +34,10 @@ pub(crate) fn suite() -> Suite {
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Soak, the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key),
-            test!(Soak, an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacement_ends),
+            test!(
+                Soak,
+                an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restarts_each_member_once
+            ),
         ],
     )
 }
@@ -60,7 +66,7 @@ async fn the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key(bed: Arc
     world.ready(KEY, "photos-app").await.map(drop)
 }
 
-/// What neither the upgrade nor the replacement may change.
+/// What the upgrade may not change while the replacement is open.
 #[derive(Debug, PartialEq, Eq)]
 struct Lasting {
     /// The UID of each Pod that runs Garage on another Node, and how often its containers have restarted.
@@ -112,6 +118,17 @@ async fn pause_a_replacement(admin: &Admin, member: &str) -> Result<()> {
     admin.hold_reason("SafeToService").await
 }
 
+/// Collects the UIDs that each member's Pod has, until it is dropped.
+async fn record_pods(admin: &Admin, seen: &mut BTreeMap<String, BTreeSet<String>>) -> Result<()> {
+    let pods = Api::<Pod>::namespaced(admin.bed.client.clone(), &admin.site.namespace);
+    let config = watcher::Config::default().labels("garage.rajsingh.info/tier=storage");
+    let mut pods = watcher(pods, config).applied_objects().boxed();
+    while let Some(pod) = pods.try_next().await? {
+        seen.entry(pod.name_any()).or_default().extend(pod.uid());
+    }
+    Err("the watch of the Pods has ended".into())
+}
+
 /// The command of the manual.
 async fn upgrade(bed: &Bed) -> Result<()> {
     let chart = chart().display().to_string();
@@ -125,7 +142,7 @@ async fn upgrade(bed: &Bed) -> Result<()> {
     .await
 }
 
-async fn an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacement_ends(
+async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restarts_each_member_once(
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = admin(bed);
@@ -133,8 +150,8 @@ async fn an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacemen
     let (world, member) = (world(&admin).await?, admin.member_on(NODE).await?);
     let identity = site.identity(bed, &member).await?;
     world.put("photos-app", "photos").await?;
-    let mut load = Load::new(Arc::new(world.s3("photos-app", "photos").await?));
-    load.store().use_members(&world.members);
+    let (_route, service) = Balancer::for_clients(bed, &site.namespace, &site.name).await?;
+    let mut load = Load::new(Arc::new(world.s3("photos-app", "photos").await?.through_service(service)?));
     load.write(OBJECTS as u64, OBJECT_SIZE).await?;
     load.run(Pace { object_size: 2_000, pause: Duration::from_millis(500), writers: 1 });
     let through_the_gateway = site.store(&site.gateways(bed).await?, "through-a-gateway").await?;
@@ -153,14 +170,38 @@ async fn an_upgrade_during_a_disk_replacement_changes_nothing_and_the_replacemen
     admin.hold_reason("SafeToService").await?;
 
     claims::add_volumes(bed, NODE, "second").await?;
-    let output = admin.run(&format!("replace-disk {member} --swapped --yes --keep-waiting"), 0).await?;
+    let mut seen = BTreeMap::<String, BTreeSet<String>>::new();
+    let finish = async {
+        let output = admin.run(&format!("replace-disk {member} --swapped --yes --keep-waiting"), 0).await?;
+        site.wait_reason(bed, "StorageRolloutReady", "Converged", WITHIN).await?;
+        Result::Ok(output)
+    };
+    let output = tokio::select! {
+        output = finish => output?,
+        failed = record_pods(&admin, &mut seen) => return failed,
+    };
+    let pods: Vec<usize> =
+        seen.iter().filter(|(pod, _)| **pod != format!("{member}-0")).map(|(_, uids)| uids.len()).collect();
+    assert_eq!(
+        (pods, seen.get(&format!("{member}-0")).map(BTreeSet::len)),
+        (vec![2, 2], Some(1)),
+        "{seen:?}"
+    );
+    let users =
+        admin.kubectl("get statefulsets -o jsonpath={..containers[0].securityContext.runAsUser}").await?;
+    assert_eq!(users, "", "the files keep their owner");
     assert!(output.contains("may be deleted: kubectl delete persistentvolume kn-3-first-data"), "{output}");
     site.wait_reason(bed, "DiskReplaced", "Completed", WITHIN).await?;
     assert_ne!(site.identity(bed, &member).await?, identity);
     assert_eq!(layout().await?.as_i64(), version.as_i64().map(|version| version + 1));
     // One more object was written to wait for the key's permission.
     assert_eq!(bed.disks.blocks(NODE, &claims::path("second", "data"))?.len(), OBJECTS + 1);
-    assert_eq!(lasting(&world).await?, before);
+    let world = self::world(&admin).await?;
+    let after = lasting(&world).await?;
+    assert_eq!(
+        (&after.secrets, &after.keys, &after.buckets),
+        (&before.secrets, &before.keys, &before.buckets)
+    );
     world.ready(BUCKET, "photos").await?;
     world.ready(KEY, "photos-app").await?;
     gateways::serving(&admin, 1).await?;

@@ -133,6 +133,11 @@ impl ClusterId {
     pub fn headless_service(&self) -> String {
         format!("{}-headless", self.name)
     }
+
+    /// The Service with the Admin API, if the clients' Service is reachable from outside of the cluster.
+    pub fn internal_service(&self) -> String {
+        format!("{}-internal", self.name)
+    }
 }
 
 /// The token of a DaemonSet after its creation.

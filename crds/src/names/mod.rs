@@ -208,6 +208,8 @@ pub mod annotation {
             POD_EXTRAS_HASH = "pod-extras-hash";
             /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
             POD_METADATA_HASH = "pod-metadata-hash";
+            /// On a Pod: the revision of the operator's defaults. A rollout restarts a Pod with another one, without a change of the spec.
+            POD_DEFAULTS = "pod-defaults";
             /// On a workload: digests of the Pod template that the operator last wrote, and the generation that this produced.
             TEMPLATE_WRITTEN = "template-written";
             /// On a Pod: its Garage listens for no clients, because the replication factor is being raised.
@@ -224,6 +226,8 @@ pub mod annotation {
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// On a claim: the UID of the GarageNode that it was created for.
             GARAGE_NODE_UID = "garage-node-uid";
+            /// On a claim that was created for the default user: its ID. It tells a new StatefulSet which user can read the files.
+            FILES_OWNER = "files-owner";
             /// `"true"` on a configuration that is a Secret.
             SENSITIVE_CONFIG = "sensitive-garage-config";
         }
@@ -270,6 +274,8 @@ pub mod label {
         NODE = "node";
         /// On a GarageNode of the default group: the name of the slot that it fills.
         AUTO_NODE_SLOT = "auto-node-slot";
+        /// On the Pod of a member on claims. Only Pods with the same value, or with `Any`, may share a Node.
+        PLACE = "place";
         /// `"true"` on a Pod whose member has caught up since the Pod started. Disruption budgets select it.
         CAUGHT_UP = "caught-up";
         /// On the Pod that stands in for a member of a pool in a drain: the GarageCluster's name.
@@ -303,6 +309,8 @@ pub mod label {
     pub const APP_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
     /// Kubernetes' recommended label.
     pub const APP_COMPONENT: &str = "app.kubernetes.io/component";
+    /// Kubernetes' recommended label. On a drain guard, a digest of its image, because admission may rewrite the image itself.
+    pub const APP_VERSION: &str = "app.kubernetes.io/version";
     /// Value of [`APP_NAME`] on Garage's workloads.
     pub const APP_NAME_GARAGE: &str = "garage";
     /// Value of [`APP_NAME`] on the operator's own objects.

@@ -155,9 +155,9 @@ pub(crate) struct StorageSpec {
     pub metadata_snapshots_dir: Option<String>,
     /// The interval between metadata snapshots: `6h` on a new site, none if empty.
     pub metadata_auto_snapshot_interval: Option<String>,
-    /// Whether Garage calls fsync after metadata writes.
+    /// Whether Garage calls fsync after metadata writes. Defaults to true.
     pub metadata_fsync: Option<bool>,
-    /// Whether Garage calls fsync after data writes.
+    /// Whether Garage calls fsync after data writes. Defaults to true.
     pub data_fsync: Option<bool>,
     /// The retention policy for PersistentVolumeClaims.
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,

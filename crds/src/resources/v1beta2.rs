@@ -137,9 +137,9 @@ pub struct StorageTier {
     pub metadata_snapshots_dir: Option<String>,
     /// The interval between metadata snapshots: `6h` on a new site, none if empty.
     pub metadata_auto_snapshot_interval: Option<String>,
-    /// Whether Garage calls fsync after metadata writes.
+    /// Whether Garage calls fsync after metadata writes. Defaults to true.
     pub metadata_fsync: Option<bool>,
-    /// Whether Garage calls fsync after data writes.
+    /// Whether Garage calls fsync after data writes. Defaults to true.
     pub data_fsync: Option<bool>,
     /// The retention policy for PersistentVolumeClaims.
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
@@ -331,6 +331,12 @@ impl GarageClusterSpec {
     /// `replication.factor`. Defaults to 3.
     pub fn replication_factor(&self) -> i32 {
         self.replication.as_ref().and_then(|r| r.factor).unwrap_or(ReplicationSpec::DEFAULT_FACTOR)
+    }
+
+    /// N200: whether each member on claims needs a Node of its own.
+    pub fn keeps_members_apart(&self) -> bool {
+        self.replication_factor() > 1
+            && self.replication.as_ref().and_then(|it| it.allow_shared_nodes) != Some(true)
     }
 
     /// `replication.consistencyMode`. Defaults to consistent.

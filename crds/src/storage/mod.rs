@@ -3,5 +3,6 @@
 pub mod claims;
 pub mod destructive;
 pub mod disks;
+pub mod fsync;
 pub mod placement;
 pub mod start;

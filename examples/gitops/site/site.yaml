@@ -11,8 +11,6 @@ metadata:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   image: dxflrs/garage:v2.5.0
-  replication:
-    factor: 3
   storage:
     replicas: 3
     metadata:
@@ -21,23 +19,3 @@ spec:
     data:
       size: 5Gi
       storageClassName: local
-    securityContext:
-      runAsNonRoot: true
-      runAsUser: 65532
-      runAsGroup: 65532
-      fsGroup: 65532
-      fsGroupChangePolicy: OnRootMismatch
-    containerSecurityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop: [ALL]
-      seccompProfile:
-        type: RuntimeDefault
-    affinity:
-      podAntiAffinity:
-        requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels:
-                garage.rajsingh.info/cluster: site-a
-                garage.rajsingh.info/tier: storage

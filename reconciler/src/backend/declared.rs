@@ -20,7 +20,7 @@ use crate::site::members::removed;
 use crate::site::problem::Problem;
 use crate::site::resources::secrets::{self, Ready};
 use crate::site::updates::snapshot_default::{self, Disks};
-use crate::site::updates::{adoption, engine, factor_change, running_config};
+use crate::site::updates::{engine, factor_change, running_config};
 
 /// Whether the site asks for members of any backend.
 pub(crate) fn has_members(view: &KubernetesView) -> bool {
@@ -87,7 +87,6 @@ pub(crate) fn keep(
     records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
-    adoption::keep_config(site, kubernetes);
     images::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
     engine::keep(site, kubernetes, running_config::observe(kubernetes), || has_earlier_disks(kubernetes));

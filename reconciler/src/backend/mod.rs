@@ -33,7 +33,7 @@ use holdfast_crds::ids::MemberName;
 pub(crate) use claims::rebuild::awaits_new_templates;
 pub(crate) use claims::rebuild::is_outdated_claim;
 pub(crate) use claims::render::empty_claim;
-pub(crate) use claims::{gateway, gateway_group};
+pub(crate) use claims::{gateway, gateway_group, separation};
 pub(crate) use declared::{Declared, has_members};
 pub(crate) use live::{LiveObjects, LiveState, Machine};
 pub(crate) use member::{MemberBackend, OutdatedDisks, Retirement, Succession, Words};

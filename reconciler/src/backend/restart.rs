@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
 
 use super::scope::Scope;
-use super::{image_trial, next_pod};
+use super::{image_trial, next_pod, separation};
 use crate::act::Action;
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
@@ -104,7 +104,7 @@ pub(crate) fn of_site(view: &KubernetesView, opens_gate: impl Fn(&MemberName) ->
 }
 
 /// N127: deletes the Pods that cannot start although one from the template could. Either their copy of the tokens is gone, or they are
-/// held up by an image of the operator that the template no longer names.
+/// held up by an image of the operator or an anti-affinity that the template no longer has.
 pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
     let is_stranded = |pod: &&Arc<Pod>| {
         let template = pods::member_of(pod).and_then(|member| Scope::of(&member).template(view));
@@ -112,7 +112,9 @@ pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
             && token_key(pod, ADMIN_TOKEN).is_some_and(|(copy, _)| !view.secrets.contains_key(&copy));
         pod.metadata.deletion_timestamp.is_none()
             && !pods::is_gated(pod)
-            && (lacks_tokens || is_held_up_by_dropped_image(view, pod))
+            && (lacks_tokens
+                || is_held_up_by_dropped_image(view, pod)
+                || template.is_some_and(|it| separation::waits_in_vain(pod, it)))
             && obstacle(view, pod, true).is_none()
             && template.is_some_and(|template| missing_reference(view, template).is_none())
     };

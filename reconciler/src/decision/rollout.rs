@@ -15,7 +15,7 @@ use crate::backend::objects::has_existing_claims;
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{self, Observation};
 use crate::operations::disruption::verdicts::Restart;
-use crate::operations::rollout::{self, Facts, First, NamedPod, PodName, Pools, RolloutDecision};
+use crate::operations::rollout::{self, Facts, First, Member, NamedPod, PodName, Pools, RolloutDecision};
 use crate::operations::{conflicts, disruption};
 use crate::site::SitePlan;
 
@@ -100,13 +100,16 @@ fn step(
     notice: i64,
 ) -> RolloutDecision {
     let cluster = input.cluster();
+    let alone = only_member(site, input.observation).filter(|_| site.lacks_defaults && !site.by_hand);
+    let is_up =
+        |member: &Member| if member.is_up { Ok(()) } else { Err(format!("{} is not up", member.pair)) };
     let facts = Facts {
         now: input.time(),
         generation: cluster.metadata.generation.unwrap_or_default(),
         observed_generation: cluster.status.as_ref().and_then(|status| status.observed_generation),
         pools: site,
-        allowed: verdict.is_whole.clone(),
-        no_spare: disruption::needs_every_node(input.view()),
+        allowed: alone.map_or_else(|| verdict.is_whole.clone(), is_up),
+        no_spare: disruption::needs_every_node(input.view()).filter(|_| alone.is_none()),
         leaves: notice,
         named,
         first,
@@ -124,6 +127,14 @@ fn step(
     // An unreadable Secret is no sign of an old token, unless one was in use.
     step.old_token = step.old_token.filter(|it| it.is_true() || old_token_reason(cluster).is_some());
     step
+}
+
+/// N205: the member of a site that has no other storage node. Safer defaults are worth one short interruption, and nothing has to
+/// catch up after it.
+fn only_member<'p>(site: &'p Pools, observation: &Observation) -> Option<&'p Member> {
+    let [member] = site.members.as_deref()? else { return None };
+    let core = observation.garage.core.as_ref().ok()?;
+    observe::evaluate::storage_nodes(core).map(Some).eq([member.node]).then_some(member)
 }
 
 /// A request from the administrator that takes priority over a rollout. An operation of the whole site does so until its end is

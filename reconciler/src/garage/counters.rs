@@ -54,7 +54,7 @@ impl Counters {
                 "block_resync_errored_blocks" => errored = Some(sample(line)?.value),
                 "table_size" => rows.extend([sample(line).map(|it| (it.table, it.value))?]),
                 "table_internal_update_counter" | "table_sync_items_received" => {
-                    all.count_rows(&sample(line)?)
+                    all.count_rows(&sample(line)?);
                 }
                 _ if name == CALLS || FAILURES.contains(&name) => all.count_calls(name, &sample(line)?)?,
                 _ => {}

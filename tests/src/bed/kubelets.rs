@@ -162,6 +162,21 @@ impl Kubelets {
         child.kill().await.doing(|| format!("powering off {node}"))
     }
 
+    /// The same, but its disks keep only what their file systems have written to them, and not the page cache.
+    pub async fn lose_power(&self, node: &str) -> Result<()> {
+        let images = || {
+            self.disks.iter().map(|(path, _)| self.home(node).join(disk_image(path)).display().to_string())
+        };
+        for image in images() {
+            tools::run(Command::new("cp"), "cp", &["--sparse=always", &image, &format!("{image}.cut")], None)
+                .await?;
+        }
+        self.power_off(node).await?;
+        images().try_for_each(|image| {
+            fs::rename(format!("{image}.cut"), &image).doing(|| format!("replacing {image}"))
+        })
+    }
+
     /// Waits until Kubernetes considers a Node Ready, or no longer does.
     pub async fn wait_ready(&self, node: &str, wanted: bool, within: Duration) -> Result<()> {
         let nodes: Api<Node> = Api::all(self.bed.client.clone());
@@ -182,6 +197,17 @@ impl Kubelets {
         enter.args(["--target", &holder.to_string(), "--mount", "--net", "--uts", "--ipc"]);
         enter.arg(format!("--pid=/proc/{holder}/ns/pid_for_children"));
         Ok(tools::run(enter, node, &["sh", "-c", line], None).await?.0)
+    }
+
+    /// Imports the images again that were removed from a Node.
+    pub async fn restore_images(&self, node: &str) -> Result<()> {
+        let import = "ctr --namespace k8s.io images import \"$archive\" || exit";
+        self.shell(
+            node,
+            &format!("for archive in '{}'/*.tar; do {import}; done", self.home("images").display()),
+        )
+        .await
+        .map(drop)
     }
 
     /// Unmounts a Node's disks and throws them away.

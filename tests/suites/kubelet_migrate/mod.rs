@@ -57,6 +57,7 @@ pub(crate) fn suite() -> Suite {
         test!(Ci, logs_are_merged_and_followed_across_a_crash),
         test!(Ci, a_block_that_no_member_has_is_listed_with_its_object),
         test!(Ci, a_report_has_the_site_and_its_logs_and_no_secret),
+        test!(Soak, a_migrated_site_gets_the_defaults_in_one_rollout),
         test!(Ci, a_migrated_site_is_deleted_and_keeps_its_claims),
         test!(Ci, stateful_set::the_only_member_of_a_helm_release_moves_in),
     ])
@@ -129,6 +130,10 @@ async fn has_own_fields(bed: &Bed) -> Result<[bool; 2]> {
     ])
 }
 
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
 /// A line for each Pod, Secret, ConfigMap and StatefulSet, which differs after a restart or a change.
 async fn unchanged(admin: &Admin) -> Result<Vec<String>> {
     let all: Value =
@@ -137,16 +142,22 @@ async fn unchanged(admin: &Admin) -> Result<Vec<String>> {
         let metadata = &object["metadata"];
         let version = match object["kind"].as_str() {
             Some("Pod") => &object["status"]["containerStatuses"][0]["containerID"],
-            // Its template gets the init container that postpones lifecycle rules.
-            Some("StatefulSet") => &object["spec"]["template"]["spec"]["containers"][0]["env"],
+            // Its template gets this operator's defaults, but keeps the credentials.
+            Some("StatefulSet") => &json!(
+                items(&object["spec"]["template"]["spec"]["containers"][0]["env"])
+                    .filter(|it| it["name"] != "RUST_LOG")
+                    .collect::<Vec<_>>()
+            ),
             _ => &metadata["resourceVersion"],
         };
         format!("{} {} {} {version}", object["kind"], metadata["name"], metadata["uid"])
     };
-    // This operator adds two ConfigMaps, which Garage does not read. It also tries a missing image again every minute, in a Pod.
+    // This operator adds two ConfigMaps that Garage does not read, and the configuration of the next Pods. It also tries a missing image again every minute, in a Pod.
     let is_added = |object: &&Value| {
         let name = object["metadata"]["name"].as_str().unwrap();
-        ["garage-disk-check", "garage-records"].contains(&name) || name.starts_with("garage-image-trial-")
+        ["garage-disk-check", "garage-records"].contains(&name)
+            || name.starts_with("garage-image-trial-")
+            || object["data"]["garage.toml"].as_str().is_some_and(|it| it.contains("data_fsync = true"))
     };
     Ok(all["items"].as_array().unwrap().iter().filter(|object| !is_added(object)).map(line).collect())
 }
@@ -337,6 +348,38 @@ async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResu
     .await?;
     assert_eq!(site.admin_get(&member, &format!("GetBucketInfo?id={id}")).await?["quotas"], quotas);
     site.wait_reason(&bed, "FullyReplicated", "NotVerified", crate::steps::WITHIN).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+/// Until now, the rollout has waited for the Node that lacks the operator's image.
+async fn a_migrated_site_gets_the_defaults_in_one_rollout(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let admin = &scenario.admin;
+    let mut load =
+        clients(admin, admin.site.store(&admin.site.members(&bed).await?, "rollout").await?).await?;
+    load.run(PACE);
+    scenario.nodes.restore_images("kn-3").await?;
+    admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", crate::steps::WITHIN).await?;
+    let report = load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    let pods: Value =
+        serde_json::from_str(&admin.kubectl("get pods -l garage.rajsingh.info/tier=storage -o json").await?)?;
+    for pod in items(&pods["items"]) {
+        let volume = items(&pod["spec"]["volumes"]).find(|it| it["name"] == "config").unwrap();
+        let config = admin
+            .kubectl(&format!(
+                "get configmap {} -o jsonpath={{.data}}",
+                volume["configMap"]["name"].as_str().unwrap()
+            ))
+            .await?;
+        assert!(config.contains("metadata_fsync = true") && config.contains("data_fsync = true"), "{config}");
+        assert!(
+            !pod["spec"]["containers"][0].to_string().contains("runAsUser"),
+            "the files keep their owner: {pod}"
+        );
+    }
+    assert_eq!(items(&pods["items"]).count(), 3);
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

@@ -42,10 +42,12 @@ pub(crate) async fn a_pod_passes_restricted_with_the_profile_of_its_container(be
     up(&bed).await?;
     let example = holdfast_tests::bed::tools::workspace().join("examples/claims.yaml");
     // Without a user, as where the cluster assigns one. No volume has the class, so no Garage starts.
+    let container = json!({"runAsNonRoot": true, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"}});
     bed.shell(&format!(
         "set -e; kubectl create namespace strict
          kubectl label namespace strict pod-security.kubernetes.io/enforce=restricted
-         sed '/: 65532/d; s/namespace: objects/namespace: strict/; s/Name: local/Name: none/' '{}' | kubectl apply -f -",
+         sed 's/^  storage:/&\\n    containerSecurityContext: {container}/; s/namespace: objects/namespace: strict/; s/Name: local/Name: none/' '{}' | kubectl apply -f -",
         example.display()
     ))
     .await?;

@@ -1009,6 +1009,8 @@ spec:
                         additionalProperties:
                           type: string
                         type: object
+                      exposeAdmin:
+                        type: boolean
                       externalTrafficPolicy:
                         type: string
                       labels:
@@ -1118,6 +1120,8 @@ spec:
                 type: integer
               replication:
                 properties:
+                  allowSharedNodes:
+                    type: boolean
                   consistencyMode:
                     default: consistent
                     enum:
@@ -4794,7 +4798,7 @@ spec:
                     description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: The log filter, as in `RUST_LOG`.
+                    description: The log filter, as in `RUST_LOG`. The default is `info` without the lines that have a request's URL, because that can have a signature.
                     type: string
                   syslog:
                     description: Whether Garage logs to syslog.
@@ -4869,6 +4873,9 @@ spec:
                           type: string
                         description: Annotations of the Service.
                         type: object
+                      exposeAdmin:
+                        description: Whether a `NodePort` or `LoadBalancer` Service has the port of the Admin API, which has no TLS. Defaults to true only in a federation.
+                        type: boolean
                       externalTrafficPolicy:
                         description: "`Cluster` or `Local`."
                         type: string
@@ -4962,6 +4969,9 @@ spec:
               replication:
                 description: Replication settings.
                 properties:
+                  allowSharedNodes:
+                    description: Whether members on claims may share a Node, as in a trial on a single Node. The loss of that Node can then take every copy.
+                    type: boolean
                   consistencyMode:
                     default: consistent
                     description: "`replication.consistencyMode`, in Garage's words."
@@ -5695,7 +5705,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   dataFsync:
-                    description: Whether Garage calls fsync after data writes.
+                    description: Whether Garage calls fsync after data writes. Defaults to true.
                     type: boolean
                   env:
                     description: Environment variables for the default group.
@@ -5968,7 +5978,7 @@ spec:
                     description: "The interval between metadata snapshots: `6h` on a new site, none if empty."
                     type: string
                   metadataFsync:
-                    description: Whether Garage calls fsync after metadata writes.
+                    description: Whether Garage calls fsync after metadata writes. Defaults to true.
                     type: boolean
                   metadataSnapshotsDir:
                     description: The directory for metadata snapshots.

@@ -815,7 +815,7 @@ spec:
                     description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: The log filter, as in `RUST_LOG`.
+                    description: The log filter, as in `RUST_LOG`. The default is `info` without the lines that have a request's URL, because that can have a signature.
                     type: string
                   syslog:
                     description: Whether Garage logs to syslog.

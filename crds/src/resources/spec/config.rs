@@ -40,6 +40,8 @@ pub struct ReplicationSpec {
     /// The minimum number of zones for each object, with `AtLeast`.
     #[schemars(range(min = 1, max = 7))]
     pub zone_redundancy_min_zones: Option<i32>,
+    /// Whether members on claims may share a Node, as in a trial on a single Node. The loss of that Node can then take every copy.
+    pub allow_shared_nodes: Option<bool>,
 }
 
 impl ReplicationSpec {
@@ -135,6 +137,8 @@ pub struct ServiceSpec {
     pub load_balancer_source_ranges: Vec<String>,
     /// `Cluster` or `Local`.
     pub external_traffic_policy: Option<String>,
+    /// Whether a `NodePort` or `LoadBalancer` Service has the port of the Admin API, which has no TLS. Defaults to true only in a federation.
+    pub expose_admin: Option<bool>,
 }
 
 /// `spec.s3Api`.
@@ -380,7 +384,7 @@ pub struct TlsSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoggingSpec {
-    /// The log filter, as in `RUST_LOG`.
+    /// The log filter, as in `RUST_LOG`. The default is `info` without the lines that have a request's URL, because that can have a signature.
     pub level: Option<String>,
     /// Whether Garage logs to syslog.
     pub syslog: Option<bool>,

@@ -158,7 +158,7 @@ pub(crate) static CLUSTER: &[Row] = &[
     run(&["storage.nodeLocalPools[].dataPaths[]"], &["path", "hostPath", "hostPathType", "capacity", "readOnly"]),
     run(&["storage.nodeLocalPools[].network"], &["rpcPublicAddrTemplate"]),
     run(&["storage.nodeLocalPools[].podTemplate"], POD),
-    run(&["replication"], &["factor", "consistencyMode"]),
+    run(&["replication"], &["factor", "consistencyMode", "allowSharedNodes"]),
     run(
         &["network"],
         &[
@@ -174,7 +174,7 @@ pub(crate) static CLUSTER: &[Row] = &[
     ),
     run(
         &["network.service"],
-        &["type", "labels", "annotations", "loadBalancerIP", "loadBalancerSourceRanges", "externalTrafficPolicy"],
+        &["type", "labels", "annotations", "loadBalancerIP", "loadBalancerSourceRanges", "externalTrafficPolicy", "exposeAdmin"],
     ),
     run(&["s3Api"], &["bindPort", "bindAddress", "region", "rootDomain", "publicEndpoint", "publicEndpointPathStyle"]),
     run(&["k2vApi"], &["bindPort", "bindAddress", "publicEndpoint"]),

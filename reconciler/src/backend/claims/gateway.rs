@@ -103,7 +103,7 @@ impl Planner<'_> {
         let address = self.address(node)?;
         let mut gateway = spec::member(
             site,
-            tier,
+            (tier, self.view),
             self.settings,
             (name, address, Ok(volumes)),
             node,
@@ -200,14 +200,8 @@ impl Planner<'_> {
         config.object.value["metadata"]["labels"][label::TIER] = label::TIER_GATEWAY.into();
         self.plan.in_use.insert(config.name.clone());
         objects::create_config(&config.object, view, &mut self.plan.actions);
-        let workload = Workload {
-            site,
-            member: gateway,
-            volumes,
-            config: &config,
-            secrets: &self.ready.mounted,
-            spreads: workloads::spreads(found),
-        };
+        let workload =
+            Workload { site, member: gateway, volumes, config: &config, secrets: &self.ready.mounted, view };
         let mut wanted = workload.stateful_set(replicas, |_| has_claim);
         let retention = self.retention(found, is_leaving);
         wanted.value["spec"][RETENTION] = retention.clone();

@@ -10,6 +10,7 @@ use holdfast_crds::resources::v1beta2::{GarageCluster, StorageTier};
 use holdfast_crds::storage::claims::{
     Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual, slot_name,
 };
+use holdfast_crds::storage::fsync::Fsync;
 use holdfast_crds::text::units::{Quantity, amount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Deserialize as _;
@@ -30,12 +31,6 @@ use crate::site::resources::owners::{self, is_ours};
 pub(super) const LIMIT: usize = 50;
 /// The fields of a generated spec that are removed when the cluster no longer has them.
 const OPTIONAL: [&str; 5] = ["tags", "zoneFrom", "network", "env", "envFrom"];
-
-/// A setting of the storage tier.
-type Setting = fn(&StorageTier) -> Option<bool>;
-/// The fields of a GarageNode's `storage` that make Garage call fsync, with those of the tier.
-const FSYNC: [(&str, Setting); 2] =
-    [("metadataFsync", |tier| tier.metadata_fsync), ("dataFsync", |tier| tier.data_fsync)];
 
 /// The slot that a generated GarageNode fills. garage-operator fills a slot under another name after it replaced a member.
 pub(super) fn slot(record: &Record) -> &str {
@@ -181,10 +176,8 @@ pub(crate) fn plan(
         }
         let mut spec = wanted.spec(site, tier, ordinal, &record.name);
         spec.insert("storage".into(), wanted.storage_of(record));
-        let is_refused =
-            |field: &str| !is_shared && FSYNC.iter().any(|(it, of)| *it == field && of(tier) == Some(false));
-        let has = |field: &str| is_successor_name(name) && record.value["spec"]["storage"][field] == true;
-        keep_fsync(&mut spec, |field| has(field) && !is_refused(field));
+        let has = |it: Fsync| is_successor_name(name) && record.value["spec"]["storage"][it.field()] == true;
+        keep_fsync(&mut spec, |it| has(it) && (is_shared || it.is_on(&view.cluster)));
         if forbidden.is_some() {
             spec.retain(|key, _| key != "storage" && key != "capacity");
         } else if wanted.exceeds_grant(view, record) {
@@ -201,10 +194,10 @@ pub(crate) fn plan(
 
 /// A11: turns these fsync settings on in the spec of a successor. It keeps them after its handover unless the site turns them off,
 /// because a change would restart a member that the site cannot spare.
-fn keep_fsync(spec: &mut Map<String, Value>, is_kept: impl Fn(&str) -> bool) {
+fn keep_fsync(spec: &mut Map<String, Value>, is_kept: impl Fn(Fsync) -> bool) {
     let Some(storage) = spec.get_mut("storage") else { return };
-    for (field, _) in FSYNC.into_iter().filter(|(field, _)| is_kept(field)) {
-        storage[field] = true.into();
+    for setting in Fsync::ALL.into_iter().filter(|it| is_kept(*it)) {
+        storage[setting.field()] = true.into();
     }
 }
 

@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::volumes;
+use super::{separation, volumes};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::members::record::Record;
@@ -134,7 +134,8 @@ fn keep_placement(
     let template =
         view.stateful_sets.get(member.name()).and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
     let node = record.last_node().and_then(|name| view.nodes.get(name));
-    let Some((applied, node)) = template.map(Rules::of).zip(node) else { return };
+    let Some((mut applied, node)) = template.map(Rules::of).zip(node) else { return };
+    applied.affinity = separation::of_user(&view.cluster, applied.affinity);
     let requested = Rules {
         selector: member.node_selector.clone(),
         affinity: typed(member.template.affinity.as_ref()),

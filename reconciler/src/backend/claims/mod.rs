@@ -3,6 +3,7 @@
 //!
 //! The default group only writes GarageNodes ([`group`]). Everything else follows from a GarageNode, whoever wrote it.
 
+mod defaults;
 pub(crate) mod endpoints;
 pub(crate) mod gateway;
 pub(crate) mod gateway_group;
@@ -20,6 +21,7 @@ pub(crate) mod retention;
 mod retirement;
 pub(crate) mod roster;
 pub(crate) mod scale;
+pub(crate) mod separation;
 mod source;
 pub(crate) mod spec;
 pub(crate) mod switch;

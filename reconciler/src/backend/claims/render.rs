@@ -5,7 +5,9 @@ use holdfast_crds::storage::claims::{ClaimSpec, Volume, Volumes};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Map, Value, json};
 
+use super::{defaults, separation};
 use crate::act::{Kind, Object};
+use crate::observe::KubernetesView;
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::desired::toml::quoted;
 use crate::site::render::config::{self, MemberConfig};
@@ -74,17 +76,17 @@ pub(super) struct Workload<'a> {
     pub(super) volumes: &'a Volumes,
     pub(super) config: &'a MemberConfig,
     pub(super) secrets: &'a Mounted,
-    /// Whether its Pod avoids the Nodes of the other members, unless the user has rules for that.
-    pub(super) spreads: bool,
+    pub(super) view: &'a KubernetesView,
 }
 
 impl Workload<'_> {
     /// The StatefulSet. Volumes that are not `templated` name their claim in the Pod template.
     pub(super) fn stateful_set(&self, replicas: i32, templated: impl Fn(&Volume) -> bool) -> Object {
         let Self { site, member, volumes, .. } = self;
-        let of_claims = volumes.all().filter(|volume| templated(volume)).filter_map(|volume| {
-            Some(claim_body(member_labels(site, member), &member.uid, &volume.name, volume.managed()?))
-        });
+        let of_claims = volumes
+            .all()
+            .filter(|volume| templated(volume))
+            .filter_map(|volume| Some(claim_of(site, member, &volume.name, volume.managed()?)));
         let of_claims: Vec<Value> = of_claims.collect();
         let value = json!({
             "metadata": {
@@ -142,16 +144,6 @@ impl Workload<'_> {
         if !member.node_selector.is_empty() {
             placement.insert("nodeSelector".into(), json!(member.node_selector));
         }
-        if self.spreads
-            && member.template.affinity.is_none()
-            && member.template.topology_spread_constraints.is_none()
-        {
-            let members =
-                json!({ "matchLabels": { label::CLUSTER: site.id.name, label::TIER: tier(member) } });
-            let term = json!({ "topologyKey": "kubernetes.io/hostname", "labelSelector": members });
-            let preferred = json!([{ "weight": 100, "podAffinityTerm": term }]);
-            placement.insert("affinity".into(), json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": preferred } }));
-        }
         let parts = pod::Parts {
             image: &member.image,
             launch: &member.launch,
@@ -163,7 +155,12 @@ impl Workload<'_> {
             labels: member_labels(site, member),
             readiness_probe: member.gateway.as_ref().map(|it| &it.readiness_probe),
         };
-        pod::template(site, &parts)
+        let mut template = pod::template(site, &parts);
+        match member.gateway {
+            None => separation::add_to_member(&mut template, self.view, member.name()),
+            Some(_) => separation::add_to_gateway(&mut template, &self.view.cluster),
+        }
+        template
     }
 }
 
@@ -175,7 +172,7 @@ pub(super) fn claim(
     wanted: &ClaimSpec,
     source: Option<Value>,
 ) -> Object {
-    let mut value = claim_body(member_labels(site, member), &member.uid, name, wanted);
+    let mut value = claim_of(site, member, name, wanted);
     if let Some(source) = source {
         value["spec"]["dataSourceRef"] = source;
     }
@@ -186,11 +183,22 @@ pub(super) fn claim(
 /// The empty claim that the operator would create for the member with this StatefulSet and this UID of its GarageNode.
 pub(crate) fn empty_claim(workload: &StatefulSet, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
     let labels = workload.metadata.labels.iter().flatten().map(|(key, value)| (key.clone(), json!(value)));
-    claim_body(labels.collect(), uid, name, wanted)
+    claim_body(labels.collect(), uid, defaults::owner_of_workload(workload), name, wanted)
 }
 
-fn claim_body(member_labels: Map<String, Value>, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
+fn claim_of(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) -> Value {
+    claim_body(member_labels(site, member), &member.uid, defaults::owner(&member.template), name, wanted)
+}
+
+fn claim_body(
+    member_labels: Map<String, Value>,
+    uid: &str,
+    owner: Option<String>,
+    name: &str,
+    wanted: &ClaimSpec,
+) -> Value {
     let mut annotations = wanted.annotations.clone();
+    annotations.extend(owner.map(|it| (annotation::workload::FILES_OWNER.to_owned(), it)));
     annotations.insert(annotation::workload::GARAGE_NODE_UID.into(), uid.to_owned());
     let mut spec = json!({
         "accessModes": wanted.access_modes,

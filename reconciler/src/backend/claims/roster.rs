@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
-use super::{released, switch, users, volumes, workloads};
+use super::{released, separation, switch, users, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::members::member::{self, Member, Process, Profile, Recorded, Roster};
@@ -299,7 +299,13 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
         ),
         (Some(pod), None) => Some(match pods::node_name(pod) {
             None => {
-                let says = startup::scheduler_says(pod);
+                let mut says = startup::scheduler_says(pod);
+                // A member that has a Node waits for that one, as during a drain.
+                let is_kept_apart =
+                    pod.spec.as_ref().is_some_and(separation::is_required) && says.contains("anti-affinity");
+                if is_kept_apart && cordoned.is_none() {
+                    says = format!("{says}. {}", separation::NEEDS_A_NODE);
+                }
                 // A claim that waits for its first Pod cannot bind while the Node of the member's other volumes is cordoned.
                 let next = cordoned.as_ref().map_or_else(String::new, |node| {
                     format!(". Its Node is cordoned: unless the member is meant to move, run `kubectl uncordon {node}`")

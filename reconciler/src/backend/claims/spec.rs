@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
+use super::defaults;
 use super::endpoints::{self, Address};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Launch, OnClaims, PodTemplate, Settings, Site};
@@ -42,7 +43,7 @@ pub(crate) fn read(
     let describe = |(member_name, node): (MemberName, &std::sync::Arc<GarageNode>)| {
         let address = addresses.remove(&node.name_any()).unwrap_or(Address::None);
         let volumes = Volumes::of_node(node.spec.storage.as_ref());
-        member(site, Tier::from(tier), settings, (member_name, address, volumes), node, problems)
+        member(site, (Tier::from(tier), view), settings, (member_name, address, volumes), node, problems)
     };
     members.map(describe).collect()
 }
@@ -63,7 +64,7 @@ impl<'a> From<&'a StorageTier> for Tier<'a> {
 
 pub(super) fn member(
     site: &Site,
-    tier: Tier<'_>,
+    (tier, view): (Tier<'_>, &KubernetesView),
     settings: &Settings,
     (member, address, volumes): (MemberName, Address, Result<Volumes, String>),
     node: &GarageNode,
@@ -98,6 +99,8 @@ pub(super) fn member(
     } else {
         site.image.clone()
     };
+    let mut template = template(tier, own, &pod);
+    defaults::apply(&mut template, node, volumes.as_ref(), view);
     OnClaims {
         garage_node: member.to_string(),
         member_name: member,
@@ -122,7 +125,7 @@ pub(super) fn member(
         advertised_address,
         pending_service,
         own_settings,
-        template: template(tier, own, &pod),
+        template,
         node_selector: pod.node_selector,
         launch: launch(site, own),
         image: asked_image.as_str().to_owned(),

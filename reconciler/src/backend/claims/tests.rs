@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod adoption;
+mod defaults;
 mod endpoints;
 mod eviction;
 mod existing;
@@ -13,11 +14,14 @@ mod rebuild;
 mod released;
 mod restart;
 mod retention;
+mod separation;
 mod sizes;
 mod snapshots;
 mod source;
 mod written;
 
+use holdfast_crds::names::annotation::workload;
+use holdfast_crds::names::label;
 use serde_json::Value;
 
 use crate::act::Kind;
@@ -52,6 +56,42 @@ fn on_two_nodes() -> World {
     // The world has one disk on each Node, so two Nodes with one host name represent a shared Node.
     world.edit(Kind::Node, "kn-2", |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = "kn-1".into());
     world
+}
+
+/// The Pod template of a member.
+fn template(world: &World, member: &str) -> Value {
+    world.get(Kind::StatefulSet, member).unwrap()["spec"]["template"].clone()
+}
+
+/// Makes the objects of a site look as if a release without the present defaults had created them.
+fn as_before_the_defaults(world: &mut World) {
+    let strip = |pod: &mut Value| {
+        let change = serde_json::json!({
+            "metadata": {"labels": {label::PLACE: null}, "annotations": {workload::POD_DEFAULTS: null, workload::POD_SPEC_HASH: "old"}},
+            "spec": {"affinity": null, "securityContext": null},
+        });
+        json_patch::merge(pod, &change);
+        json_patch::merge(
+            &mut pod["spec"]["containers"][0],
+            &serde_json::json!({"securityContext": null, "resources": null}),
+        );
+    };
+    for kind in [Kind::StatefulSet, Kind::Pod, Kind::PersistentVolumeClaim] {
+        for name in names(world, kind).into_iter().map(str::to_owned).collect::<Vec<_>>() {
+            world.edit(kind, &name, |it| match kind {
+                Kind::StatefulSet => {
+                    strip(&mut it["spec"]["template"]);
+                    it["metadata"]["annotations"] = Value::Null;
+                }
+                Kind::Pod => strip(it),
+                _ => {
+                    drop(
+                        it["metadata"]["annotations"].as_object_mut().unwrap().remove(workload::FILES_OWNER),
+                    );
+                }
+            });
+        }
+    }
 }
 
 /// The reason and the message of `NodeLocalPoolsReady`.

@@ -113,7 +113,7 @@ impl Planner<'_> {
             volumes::plan(self.site, spec, self.input, self.now, step, problems);
         }
         let workload = Workload {
-            spreads: spreads(found),
+            view: self.view(),
             site: self.site,
             member: spec,
             volumes,
@@ -204,11 +204,6 @@ impl Planner<'_> {
         );
         !mistaken.is_empty()
     }
-}
-
-/// A StatefulSet that was created without an affinity gets none, so that its Pod does not become outdated.
-pub(super) fn spreads(found: Option<&StatefulSet>) -> bool {
-    found.is_none_or(|set| set.spec.iter().flat_map(|it| &it.template.spec).any(|pod| pod.affinity.is_some()))
 }
 
 /// Whether Garage was started in the member's Pod.

@@ -26,7 +26,7 @@ use crate::site::desired::model::{SecretKey, Site};
 use crate::site::desired::spec;
 use crate::site::members::keys;
 use crate::site::resources::{rpc, secrets};
-use crate::site::updates::{adoption, running_config};
+use crate::site::updates::running_config;
 use crate::site_objects::load;
 
 /// The most members of `connectTo.clusterRef` that are tried in one reconcile.
@@ -215,7 +215,6 @@ async fn edge_site(
         return Err("this GarageCluster has storage members and spec.connectTo; give edge gateways a GarageCluster of their own".to_owned());
     }
     let mut site = read(&view.cluster)?;
-    adoption::keep_config(&mut site, view);
     site.logging.journald = false;
     if let Some(target) = target.map(read).transpose()? {
         // A gateway decides by itself when a write has enough copies.

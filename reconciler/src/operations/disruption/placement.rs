@@ -29,7 +29,7 @@ pub(crate) fn shared_machine(
         if first != id && !(is_spread && zone == role.zone) {
             let message = format!(
                 "do not take Node {} down while clients need the site: storage nodes {} and {} both run on it. Move one of them \
-                 to another Node (with local volumes, hold it and replace its claims), and only then add a Pod anti-affinity",
+                 to another Node, with `kubectl holdfast replace-disk --to-node`",
                 machine.name,
                 first.short(),
                 id.short()

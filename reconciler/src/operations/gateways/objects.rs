@@ -237,7 +237,9 @@ fn shared(facts: &GatewayFacts<'_>, site: &Site, gateways: &[Gateway<'_>], plan:
         return;
     }
     let headless = facts.is_edge().then(|| services::headless(site));
-    for mut service in headless.into_iter().chain([client_service(facts, site, gateways)]) {
+    let api = client_service(facts, site, gateways);
+    let internal = services::internal(site, &api).filter(|_| facts.is_edge());
+    for mut service in headless.into_iter().chain([api]).chain(internal) {
         for (key, value) in labels::gateways(&site.id) {
             service.value["metadata"]["labels"][key] = value;
         }

@@ -219,6 +219,11 @@ fn for_rollout<'g, 'a: 'g>(
             named.iter().filter_map(|(name, it)| Some((name, it.pod?))),
             facts.input.observation,
         ),
+        lacks_defaults: named
+            .iter()
+            .filter(|(_, it)| it.is_outdated())
+            .filter_map(|(_, it)| it.pod)
+            .any(rollout_facts::lacks_defaults),
         ..Pools::default()
     }
 }

@@ -86,6 +86,8 @@ pub(crate) struct Pools {
     pub tokens: Option<Tokens>,
     /// The request for a restart.
     pub restart: Restart,
+    /// An outdated Pod is from before this release's defaults (N205).
+    pub lacks_defaults: bool,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -238,12 +240,13 @@ fn outdated<'a>(
     (outdated, words)
 }
 
-/// Whether the cluster, a hand-written GarageNode or a token was edited since the last rollout.
+/// Whether the cluster, a hand-written GarageNode, a token or the defaults have changed since the last rollout.
 fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
     let nodes = &facts.pools.written_nodes;
     facts.generation > record.settled_generation
         || nodes.is_some() && *nodes != record.settled_nodes
         || tokens::is_pending(facts.pools, record)
+        || facts.pools.lacks_defaults
 }
 
 fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {

@@ -563,3 +563,15 @@ fn an_outdated_pod_in_a_crash_loop_is_replaced_with_any_factor_unless_the_spec_s
         assert_eq!(site.reconcile().delete, None);
     }
 }
+
+#[test]
+fn new_defaults_are_rolled_out_without_an_edit_unless_the_administrator_restarts_the_members() {
+    for (lacks_defaults, by_hand, reason) in
+        [(true, false, Reason::RollingOut), (true, true, Reason::OnDelete), (false, false, Reason::Waiting)]
+    {
+        let mut site = Site::new();
+        site.members().iter_mut().for_each(|member| member.is_current = false);
+        (site.pools.lacks_defaults, site.pools.by_hand) = (lacks_defaults, by_hand);
+        assert_eq!(site.reconcile().condition.reason, reason);
+    }
+}

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use holdfast_crds::names::DiskLayout;
 use holdfast_crds::reports::snapshots;
 use holdfast_crds::resources::spec::{DatabaseEngine, SecretKeyRef};
-use holdfast_crds::resources::v1beta2::GarageClusterSpec;
+use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec};
 use holdfast_crds::storage::destructive::{self, DEFAULT_SNAPSHOT_DIRECTORY};
+use holdfast_crds::storage::fsync::Fsync;
 use holdfast_crds::text::units::{DurationText, Quantity};
 
 use super::model::{Pool, Ports, TomlInput};
@@ -92,10 +93,11 @@ fn bind(
 }
 
 pub(super) fn read(
-    spec: &GarageClusterSpec,
+    cluster: &GarageCluster,
     name: &str,
     namespace: &str,
 ) -> Result<(Ports, TomlInput), Invalid> {
+    let spec = &cluster.spec;
     let network = spec.network.clone().unwrap_or_default();
     let storage = spec.storage.clone().unwrap_or_default();
     let database = spec.database.clone().unwrap_or_default();
@@ -193,8 +195,8 @@ pub(super) fn read(
             .0,
         consistency_mode: spec.consistency_mode().as_str().to_owned(),
         after_consistency_mode: Lines::default()
-            .plain("metadata_fsync", storage.metadata_fsync)
-            .plain("data_fsync", storage.data_fsync)
+            .plain("metadata_fsync", Some(Fsync::Metadata.is_on(cluster)))
+            .plain("data_fsync", Some(Fsync::Data.is_on(cluster)))
             .text("metadata_snapshots_dir", storage.metadata_snapshots_dir.as_ref())
             .text("metadata_auto_snapshot_interval", storage.metadata_auto_snapshot_interval.as_ref())
             .bytes("block_size", blocks.size.as_ref())?

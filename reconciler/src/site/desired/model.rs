@@ -394,6 +394,8 @@ pub(crate) struct Logging {
 pub(crate) struct ServiceInput {
     /// `type`.
     pub service_type: Option<String>,
+    /// The port of the Admin API is on an internal Service instead (N203).
+    pub hides_admin: bool,
     /// `labels`.
     pub labels: BTreeMap<String, String>,
     /// `annotations`.

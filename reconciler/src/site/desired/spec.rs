@@ -132,7 +132,7 @@ pub(crate) fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Sit
     else {
         return Err(invalid(format!("spec.replication.factor is {factor}; it must be 1 to 7")));
     };
-    let (ports, mut toml) = garage_config::read(spec, &id.name, &id.namespace).map_err(invalid)?;
+    let (ports, mut toml) = garage_config::read(cluster.cluster, &id.name, &id.namespace).map_err(invalid)?;
     let logging = spec.logging.clone().unwrap_or_default();
     let image = asked_image(spec.image.as_ref(), spec.image_repository.as_ref(), settings);
     let pools = spec
@@ -333,7 +333,9 @@ fn service(spec: &GarageClusterSpec) -> ServiceInput {
         list(&maintenance.load_balancer_source_ranges).map(|ranges| ("loadBalancerSourceRanges", ranges)),
     );
     rest.extend(maintenance.external_traffic_policy.map(|policy| ("externalTrafficPolicy", policy.into())));
+    let is_public = maintenance.r#type.as_deref().is_some_and(|it| it != "ClusterIP");
     ServiceInput {
+        hides_admin: is_public && !maintenance.expose_admin.unwrap_or_else(|| spec.is_federated()),
         service_type: maintenance.r#type,
         labels: maintenance.labels,
         annotations: maintenance.annotations,

@@ -1,10 +1,10 @@
 //! Brings the Pod template of a workload up to date. What the spec no longer has is removed (N59), and what admission adds stays (N160).
 
 use holdfast_crds::names::annotation::workload::{
-    ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH,
-    POD_SPEC_HASH, TEMPLATE_WRITTEN,
+    ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_DEFAULTS, POD_EXTRAS_HASH,
+    POD_METADATA_HASH, POD_SPEC_HASH, TEMPLATE_WRITTEN,
 };
-use holdfast_crds::names::{PREFIX, h16};
+use holdfast_crds::names::{PREFIX, h16, label};
 use holdfast_crds::reports::conditions::PoolsReason;
 use kube::core::ObjectMeta;
 use serde_json::{Value, json};
@@ -238,7 +238,7 @@ fn mark_edited_metadata(found: &Value, wanted: &mut Value, written: Option<&Writ
     }
 }
 
-/// A digest of the labels and annotations in a workload's template, without the annotations that the operator maintains.
+/// A digest of the labels and annotations in a workload's template, without those that the operator maintains.
 fn users_metadata(workload: &Value) -> String {
     let metadata = &workload["spec"]["template"]["metadata"];
     let not_the_users = [
@@ -246,13 +246,16 @@ fn users_metadata(workload: &Value) -> String {
         ACTIVATION_VALUE,
         CLOSED_TO_CLIENTS,
         CONFIG_HASH,
+        POD_DEFAULTS,
         POD_EXTRAS_HASH,
         POD_METADATA_HASH,
         POD_SPEC_HASH,
         "kubectl.kubernetes.io/restartedAt",
     ];
-    let mut both =
-        json!([without(&metadata["labels"], &[]), without(&metadata["annotations"], &not_the_users)]);
+    let mut both = json!([
+        without(&metadata["labels"], &[label::PLACE]),
+        without(&metadata["annotations"], &not_the_users)
+    ]);
     both.sort_all_objects();
     h16(&both.to_string())
 }

@@ -48,6 +48,20 @@ pub(crate) const RESERVED_ENV: [&str; 8] = [
     "GARAGE_CONFIG_FILE",
 ];
 
+/// Garage's default filter without the modules that log a request's URL, which has the signature if it is presigned (N204). Garage 2.5
+/// also logs it in the warning about a failed request.
+const LOG_FILTER: &str =
+    "netapp=info,garage=info,garage_api_common::generic_server=error,garage_web::web_server=warn";
+
+/// The revision of the operator's defaults. Raising it restarts every member and gateway once (N205).
+pub(crate) const DEFAULTS: &str = "1";
+
+/// For this many seconds, a terminating Garage still accepts connections, while the Nodes remove it from their Services (N206).
+const DRAIN_SECONDS: i64 = 5;
+
+/// Where Kubernetes mounts the token of the ServiceAccount, unless a container has another volume there.
+const TOKEN_MOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
 /// The init container, and the subcommand of this program that runs in it.
 pub const POSTPONE_LIFECYCLE: &str = "postpone-lifecycle";
 
@@ -89,6 +103,7 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
         user.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
     annotations.insert(annotation::workload::CONFIG_HASH.into(), parts.config.hash.clone().into());
     annotations.insert(annotation::workload::POD_SPEC_HASH.into(), hash(&spec).into());
+    annotations.insert(annotation::workload::POD_DEFAULTS.into(), DEFAULTS.into());
     // These come after the hash, so that no Pod becomes outdated when one is added or removed.
     if let Some(image) = &site.own_image {
         // A refusal can last for days, so the lifecycle worker is postponed afterwards.
@@ -165,9 +180,22 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut container, "resources", template.resources.clone());
     put(&mut container, "securityContext", template.container_security_context.clone());
     put(&mut container, "readinessProbe", parts.readiness_probe.cloned());
-    container.insert("volumeMounts".into(), volumes.mounts.clone().into());
+    container.insert("lifecycle".into(), json!({ "preStop": { "sleep": { "seconds": DRAIN_SECONDS } } }));
 
     let mut spec = parts.placement.clone();
+    let mut volumes = volumes.clone();
+    // N204: Garage uses the token only to discover its peers. The user's containers, or those injected for a ServiceAccount, may need it.
+    if site.toml.kubernetes_discovery.is_none() {
+        if launch.service_account_name.is_none()
+            && template.init_containers.is_empty()
+            && template.extra_containers.is_empty()
+        {
+            spec.insert("automountServiceAccountToken".into(), false.into());
+        } else {
+            volumes.add("holdfast-no-token", TOKEN_MOUNT, true, json!({ "emptyDir": {} }));
+        }
+    }
+    container.insert("volumeMounts".into(), volumes.mounts.into());
     put(&mut spec, "tolerations", template.tolerations.clone());
     put(&mut spec, "affinity", template.affinity.clone());
     put(&mut spec, "topologySpreadConstraints", template.topology_spread_constraints.clone());
@@ -185,7 +213,7 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
     let containers = std::iter::once(container.into()).chain(template.extra_containers.iter().cloned());
     spec.insert("containers".into(), containers.collect());
-    let own_volumes = volumes.volumes.iter().cloned().chain(template.extra_volumes.iter().cloned());
+    let own_volumes = volumes.volumes.into_iter().chain(template.extra_volumes.iter().cloned());
     spec.insert("volumes".into(), own_volumes.collect());
     Value::Object(spec)
 }
@@ -274,9 +302,7 @@ fn env(launch: &Launch, template: &PodTemplate, secrets: &Mounted) -> Vec<Value>
         "name": "GARAGE_NODE_HOST",
         "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } },
     })];
-    if let Some(level) = &launch.logging.level {
-        env.push(json!({ "name": "RUST_LOG", "value": level }));
-    }
+    env.push(json!({ "name": "RUST_LOG", "value": launch.logging.level.as_deref().unwrap_or(LOG_FILTER) }));
     if launch.logging.syslog {
         env.push(json!({ "name": "GARAGE_LOG_TO_SYSLOG", "value": "1" }));
     }
@@ -307,7 +333,7 @@ fn put(map: &mut Map<String, Value>, key: &str, value: Option<impl Into<Value>>)
 }
 
 /// The volumes of a Pod, each with its mount in the `garage` container.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Volumes {
     volumes: Vec<Value>,
     mounts: Vec<Value>,

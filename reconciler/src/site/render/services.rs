@@ -23,11 +23,12 @@ fn port(name: &str, port: u16) -> Value {
     json!({ "name": name, "port": port, "targetPort": port, "protocol": "TCP" })
 }
 
-/// The Service `<cluster>`: S3, Admin API and what else is configured, of the members that clients are sent to (N20).
+/// The Service `<cluster>`: the APIs of the members that clients are sent to (N20).
 pub(crate) fn api(site: &Site, selection: Selection) -> Object {
     let input = &site.service;
     let ports = site.ports;
-    let mut list = vec![port("s3", ports.s3), port("admin", ports.admin)];
+    let mut list = vec![port("s3", ports.s3)];
+    list.extend((!input.hides_admin).then(|| port("admin", ports.admin)));
     list.extend(ports.k2v.map(|number| port("k2v", number)));
     list.extend(ports.web.map(|number| port("web", number)));
     let mut spec = Map::new();
@@ -56,6 +57,24 @@ pub(crate) fn api(site: &Site, selection: Selection) -> Object {
             "spec": spec,
         }),
     )
+}
+
+/// N203: the Service with the Admin API and the metrics of the Pods that `api` selects, if that lacks their port.
+pub(crate) fn internal(site: &Site, api: &Object) -> Option<Object> {
+    let value = json!({
+        "metadata": {
+            "name": site.id.internal_service(),
+            "namespace": site.id.namespace,
+            "labels": api.value["metadata"]["labels"],
+            "ownerReferences": labels::owner(&site.id),
+        },
+        "spec": {
+            "selector": api.value["spec"]["selector"],
+            "ports": [port("admin", site.ports.admin)],
+            "publishNotReadyAddresses": api.value["spec"]["publishNotReadyAddresses"],
+        },
+    });
+    site.service.hides_admin.then(|| Object::new(Kind::Service, value))
 }
 
 /// The headless Service of all tiers, for the nodes' RPC.

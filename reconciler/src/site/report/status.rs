@@ -135,9 +135,10 @@ pub(crate) fn fill(
 /// `status.endpoints`.
 pub(crate) fn endpoints(site: &Site, domain: &str) -> Value {
     let at = |service: &str, port: u16| format!("{service}.{}.svc.{domain}:{port}", site.id.namespace);
+    let admin = if site.service.hides_admin { site.id.internal_service() } else { site.id.name.clone() };
     json!({
         "s3": at(&site.id.name, site.ports.s3),
-        "admin": at(&site.id.name, site.ports.admin),
+        "admin": at(&admin, site.ports.admin),
         "rpc": at(&site.id.headless_service(), site.ports.rpc),
     })
 }

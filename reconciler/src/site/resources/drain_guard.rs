@@ -13,8 +13,6 @@ use crate::site::{Input, pods};
 
 /// The subcommand of this program that a guard runs.
 const COMMAND: &str = "guard-drains";
-/// The label with a digest of the image. Admission may rewrite the image itself.
-const VERSION: &str = "app.kubernetes.io/version";
 /// The taints with which Kubernetes, the Cluster Autoscaler and Karpenter begin a drain.
 const DRAIN_TAINTS: [&str; 3] =
     ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
@@ -84,7 +82,7 @@ pub(super) fn read<'a>(cluster: &ClusterId, input: &Input<'a>) -> Guards<'a> {
         // An upgrade of the operator replaces only a guard that does not run.
         let is_outdated = |guard: &Pod| {
             matches!(standing, Standing::Unguarded(_))
-                && guard.labels().get(VERSION) != image.map(h16).as_ref()
+                && guard.labels().get(label::APP_VERSION) != image.map(h16).as_ref()
         };
         if found.is_some_and(|guard| !has_ended(guard) && !is_outdated(guard)) {
             kept.push(name);
@@ -160,7 +158,7 @@ fn render(cluster: &ClusterId, name: &str, image: &str, member: &Pod, node: &Nod
             label::APP_NAME: "garage-drain-guard",
             label::APP_INSTANCE: cluster.name,
             label::DRAIN_GUARD: cluster.name,
-            VERSION: h16(image),
+            label::APP_VERSION: h16(image),
             "sidecar.istio.io/inject": "false",
         },
         "annotations": {"linkerd.io/inject": "disabled"},

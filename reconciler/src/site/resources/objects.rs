@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::names::{ClusterId, annotation};
 use holdfast_crds::reports::conditions::PoolsReason;
 use kube::ResourceExt as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::owners::{self, is_ours, stripped};
 use super::secrets::{Ready, shared_config};
@@ -27,7 +27,15 @@ pub(crate) fn plan_shared(
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
 ) -> BTreeSet<String> {
-    for wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
+    let api = services::api(site, clients::selection(kubernetes));
+    let internal = services::internal(site, &api);
+    let unused = kubernetes.services.get(&site.id.internal_service()).filter(|_| internal.is_none());
+    actions.extend(unused.filter(|it| is_ours(&site.id, &json!(***it))).map(|it| Action::Delete {
+        target: Target::namespaced(Kind::Service, &site.id.namespace, &it.name_any()),
+        uid: it.uid().unwrap_or_default(),
+        dry_run: false,
+    }));
+    for wanted in [api, services::headless(site)].into_iter().chain(internal) {
         if kubernetes.services.contains_key(&wanted.target().name) || !foreign_service::is_shared(kubernetes)
         {
             actions.extend(service(&site.id, wanted, kubernetes, problems));

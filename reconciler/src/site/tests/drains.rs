@@ -253,7 +253,7 @@ fn members_on_claims_and_in_a_pool_share_one_allowance() {
     world.settle();
     let pools = crate::testing::sim::pools::cluster()["spec"]["storage"]["nodeLocalPools"].clone();
     world.edit(Kind::Node, "kn-4", |it| {
-        it["metadata"]["labels"] = pools[0]["selector"]["matchLabels"].clone()
+        it["metadata"]["labels"] = pools[0]["selector"]["matchLabels"].clone();
     });
     edit(&mut world, &json!({"storage": {"nodeLocalPools": pools}}));
     world.settle();

@@ -32,16 +32,18 @@ fn settled() -> World {
 #[test]
 fn garage_toml_is_the_recorded_one_to_the_byte() {
     let world = settled();
-    let map = world.get(Kind::ConfigMap, "site-a-storage-fast-config-2b65e6da7fb5").unwrap();
+    let map = world.get(Kind::ConfigMap, "site-a-storage-fast-config-31e5d6273259").unwrap();
     let text = map["data"]["garage.toml"].as_str().unwrap();
     insta::assert_snapshot!(text);
-    // garage-operator has no default for the RPC timeout.
-    let recorded = text.replace("rpc_timeout_msec = 60000\n", "");
+    // garage-operator has no default for fsync or the RPC timeout.
+    let recorded = text
+        .replace("rpc_timeout_msec = 60000\n", "")
+        .replace("metadata_fsync = true\ndata_fsync = true\n", "");
     assert_eq!(
         names::config_hash(&recorded),
         "27c4fb668c89a080d6b423431c88e79bf45e0cb630d8b0c20765d080266b5f7f"
     );
-    assert!(world.get(Kind::ConfigMap, "site-a-config-da2deeb244c2").is_some());
+    assert!(world.get(Kind::ConfigMap, "site-a-config-4867ce25e661").is_some());
 }
 
 #[test]
@@ -89,7 +91,7 @@ fn services_and_config_map_are_rendered_as_the_full_operator_does() {
     for (kind, name) in [
         (Kind::Service, "site-a"),
         (Kind::Service, "site-a-headless"),
-        (Kind::ConfigMap, "site-a-storage-fast-config-2b65e6da7fb5"),
+        (Kind::ConfigMap, "site-a-storage-fast-config-31e5d6273259"),
     ] {
         insta::assert_yaml_snapshot!(
             format!("{}-{name}", kind.as_str()),

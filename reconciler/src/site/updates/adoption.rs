@@ -13,65 +13,12 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Resource, ResourceExt as _};
 use serde_json::json;
 
-use super::running_config;
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::{KubernetesView, Observation};
-use crate::site::desired::model::Site;
 use crate::site::members::record::Record;
 
 /// N80: fields of a cluster's status that only garage-operator keeps up to date.
 pub(crate) const UNMAINTAINED: [&str; 3] = ["buildInfo", "layoutHistory", "storageStats"];
-
-/// Settings that are off by default. garage-operator stores `false` for them in the spec, but leaves them out of garage.toml.
-const OFF_BY_DEFAULT: [&str; 9] = [
-    "metadata_fsync",
-    "data_fsync",
-    "disable_scrub",
-    "use_local_tz",
-    "allow_world_readable_secrets",
-    "allow_punycode",
-    "rpc_bind_outgoing",
-    "add_host_to_metrics",
-    "metrics_require_token",
-];
-
-/// Keeps the garage.toml of an adopted site as garage-operator wrote it, so that no Pod becomes outdated. A site whose members already
-/// have such a line keeps it, for the same reason.
-pub(crate) fn keep_config(site: &mut Site, view: &KubernetesView) {
-    let spells_out =
-        |text: &str| OFF_BY_DEFAULT.iter().any(|key| running_config::setting(text, key) == Some("false"));
-    if is_inherited(&view.cluster)
-        && !running_config::sources(view).filter_map(|it| it.text(view)).any(spells_out)
-    {
-        omit_defaults(site);
-    }
-}
-
-/// The other form that a site may be rendered in, if there is one. With a Consul token, the names of its Secrets depend on that.
-pub(crate) fn other_form(site: &Site, cluster: &GarageCluster) -> Option<Site> {
-    let mut site = is_inherited(cluster).then(|| site.clone())?;
-    omit_defaults(&mut site);
-    Some(site)
-}
-
-fn omit_defaults(site: &mut Site) {
-    let is_default = |(key, value): &(&'static str, String)| value == "false" && OFF_BY_DEFAULT.contains(key);
-    let toml = &mut site.toml;
-    let lists =
-        [&mut toml.after_consistency_mode, &mut toml.after_rpc_secret_file, &mut toml.after_admin_token_file];
-    for lines in lists.into_iter().chain(&mut toml.s3_web) {
-        lines.retain(|line| !is_default(line));
-    }
-    for member in &mut site.claims {
-        let overrides = |key| toml.after_consistency_mode.iter().any(|(have, _)| *have == key);
-        member.own_settings.retain(|line| !is_default(line) || overrides(line.0));
-    }
-}
-
-/// Whether garage-operator has run the cluster. Its finalizer stays until the cluster is deleted.
-fn is_inherited(cluster: &GarageCluster) -> bool {
-    cluster.finalizers().iter().any(|name| name == CLUSTER_FINALIZER)
-}
 
 /// Whether an earlier reconcile has run the whole site.
 fn is_adopted(cluster: &GarageCluster) -> bool {

@@ -2,6 +2,7 @@
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
+use holdfast_crds::names::annotation::workload::POD_DEFAULTS;
 use holdfast_crds::names::h16;
 use holdfast_crds::operations::requests::RestartRequest;
 use holdfast_crds::reports::conditions::PoolsReason;
@@ -17,6 +18,7 @@ use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster};
 use crate::site::pods;
 use crate::site::problem::Problem;
+use crate::site::render::pod::DEFAULTS;
 
 /// Collects the rollout's inputs. `planned` holds this reconcile's actions: no member is current while its workload awaits
 /// an update, and a layout change needs every member.
@@ -60,7 +62,13 @@ pub(crate) fn read(
         // `site_plan::step` reads them, also for a site that is not operated.
         tokens: None,
         restart: restart(members.all.values().filter_map(|it| Some((&it.name, it.pod?))), observation),
+        lacks_defaults: managed().filter(|it| !it.is_current).filter_map(|it| it.pod).any(lacks_defaults),
     }
+}
+
+/// N205: whether a Pod was created before this release's defaults.
+pub(crate) fn lacks_defaults(pod: &Pod) -> bool {
+    pod.annotations().get(POD_DEFAULTS).is_none_or(|it| it != DEFAULTS)
 }
 
 /// The annotation `restart-at`, and the age of each member's Pod.

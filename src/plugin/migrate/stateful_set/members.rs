@@ -1,5 +1,7 @@
 //! Finds out where each node of the StatefulSet runs now. Pure.
 
+use std::collections::BTreeSet;
+
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use holdfast_crds::resources::node::GarageNode;
@@ -10,6 +12,7 @@ use super::config::Config;
 use super::facts::Facts;
 use super::garage::{Answer, Role};
 use super::workload::Workload;
+use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{label_of, name, text};
 
 /// One ordinal of the StatefulSet.
@@ -99,5 +102,17 @@ impl<'a> Member<'a> {
     /// Whether the operator sends clients to it.
     pub(crate) fn serves(&self) -> bool {
         self.new.is_some_and(|pod| label_of(pod, label::API_SERVING).is_some())
+    }
+}
+
+/// Nodes that share a Kubernetes Node must be able to start there again, because their volumes may be local (N200).
+pub(crate) fn allow_shared_nodes(members: &[Member<'_>], spec: &mut Value, found: &mut Findings) {
+    let mut machines = BTreeSet::new();
+    let mut of_members = members.iter().filter_map(|it| it.pod()?["spec"]["nodeName"].as_str());
+    if let Some(shared) = of_members.find(|it| !machines.insert(*it)) {
+        spec["replication"]["allowSharedNodes"] = true.into();
+        found.warnings.push(format!(
+            "several of its Pods run on Node {shared}, so the site gets spec.replication.allowSharedNodes; remove that field after the move"
+        ));
     }
 }

@@ -91,6 +91,10 @@ pub(crate) fn check(workload: &Workload<'_>, config: &Config, spec: &mut Value, 
             }));
         } else {
             take_settings(service, spec);
+            let is_public = service["spec"]["type"].as_str().is_some_and(|it| it != "ClusterIP");
+            if is_public && items(&service["spec"]["ports"]).any(|it| own_name(config, it) == Some("admin")) {
+                set(spec, "network.service.exposeAdmin", true);
+            }
             if !is_ours {
                 check_ports(facts, config, service, found);
             }
@@ -146,11 +150,6 @@ fn check_ports(facts: &Facts, config: &Config, service: &Value, found: &mut Find
                 port["name"], port["port"]
             )
         }));
-    }
-    if service["spec"]["type"].as_str().is_some_and(|it| it != "ClusterIP") {
-        found.warnings.push(format!(
-            "{title} is reachable from outside the cluster, and gets the port of the Admin API in the last step. To avoid that, first move its outside clients to a Service of another name, and give this one the type ClusterIP"
-        ));
     }
 }
 

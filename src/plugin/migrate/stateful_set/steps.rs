@@ -128,6 +128,7 @@ impl Plan<'_> {
         let Self { facts, workload, config, members, .. } = self;
         let mut spec = config.spec(found);
         workload.fill(&mut spec, found);
+        members::allow_shared_nodes(members, &mut spec, found);
         let uncopied = checks::secrets(workload, config, &mut spec, found);
         services::check(workload, config, &mut spec, found);
         checks::objects(workload, config, members, found);

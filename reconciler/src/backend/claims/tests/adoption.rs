@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{NODES, objects, reported};
-use crate::act::{Action, Kind};
+use crate::act::Kind;
 use crate::observe::Role;
 use crate::site::Input;
 use crate::site::updates::adoption;
@@ -83,52 +83,41 @@ fn federated() -> World {
     world
 }
 
-#[test]
-fn a_site_outside_of_a_federation_is_adopted_with_a_new_rpc_timeout_and_keeps_its_pods() {
-    let mut world = left_behind();
-    let uids = |world: &World| -> Vec<Value> {
-        let kinds = KINDS.into_iter().filter(|kind| *kind != Kind::ConfigMap).chain([Kind::Pod]);
-        kinds.flat_map(|kind| world.of(kind)).map(|it| it["metadata"]["uid"].clone()).collect()
-    };
-    let before = (uids(&world), world.layout.clone());
-    world.settle();
-    assert_eq!((uids(&world), world.layout.clone()), before);
-    assert_eq!(reported(&world).0, "Converged", "{}", reported(&world).1);
-    assert!(world.of(Kind::ConfigMap).iter().any(|it| it.to_string().contains("rpc_timeout_msec = 60000")));
-}
-
-#[test]
-fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects() {
-    let mut world = federated();
-    let without_status = |world: &World| -> Vec<Value> {
-        let mut all: Vec<Value> = world.objects.values().cloned().collect();
+#[rstest::rstest]
+#[case::single(left_behind())]
+#[case::federated(federated())]
+fn a_site_of_the_full_operator_is_adopted_with_only_new_templates(#[case] mut world: World) {
+    // Everything but the status, the protection of the claims, the templates and the configuration that they name.
+    let lasting = |world: &World| -> Vec<Value> {
+        let is_added = |it: &&Value| {
+            it["data"]["garage.toml"].as_str().is_some_and(|it| it.contains("data_fsync = true"))
+        };
+        let mut all: Vec<Value> = world.objects.values().filter(|it| !is_added(it)).cloned().collect();
         for object in &mut all {
             object["status"].take();
             object["metadata"]["resourceVersion"].take();
-            object["metadata"]["labels"][holdfast_crds::names::label::PROTECTED_BY].take();
+            object["metadata"]["labels"][label::PROTECTED_BY].take();
+            if object["kind"] == "StatefulSet" {
+                object["spec"]["template"].take();
+                object["metadata"]["annotations"].take();
+                object["metadata"]["generation"].take();
+            }
         }
         all
     };
-    let (before, layout) = (without_status(&world), world.layout.clone());
-    for _ in 0..3 {
-        let planned = world.plan();
-        // Only the label that protects the claims from deletion is added.
-        let protection = super::super::protection::plan(&world.kubernetes());
-        for action in &planned.actions {
-            assert!(
-                matches!(action, Action::MergeStatus { .. } | Action::Patch { status: true, .. })
-                    || protection.contains(action),
-                "{action:#?}"
-            );
-            world.perform(action);
-        }
-        world.write_status(&planned);
-        assert!(!world.controllers());
-    }
-    assert_eq!((without_status(&world), &world.layout), (before, &layout));
+    let (before, layout) = (lasting(&world), world.layout.clone());
+    world.settle();
+    assert_eq!((lasting(&world), &world.layout), (before, &layout));
     assert_eq!(reported(&world).0, "Converged", "{}", reported(&world).1);
-    let members = world.plan().rolling.unwrap().members.unwrap();
-    assert!(members.len() == 3 && members.iter().all(|member| member.is_current), "{members:?}");
+    assert!(world.plan().rolling.unwrap().lacks_defaults);
+    let pod = super::template(&world, NODE)["spec"].take();
+    let config =
+        world.get(Kind::ConfigMap, pod["volumes"][0]["configMap"]["name"].as_str().unwrap()).unwrap();
+    assert!(
+        config["data"]["garage.toml"].as_str().unwrap().contains("metadata_fsync = true\ndata_fsync = true"),
+        "{config}"
+    );
+    assert!(!pod.to_string().contains("65532"), "the files keep their owner: {pod}");
 }
 
 #[test]

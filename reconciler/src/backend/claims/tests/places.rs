@@ -63,12 +63,16 @@ fn a_successor_runs_with_fsync_whatever_the_spec_says() {
             storage["dataFsync"] == true && storage["metadataFsync"] == true,
         )
     };
-    assert_eq!([syncs(&world, FIRST), syncs(&world, SUCCESSOR)], [(false, false), (true, true)]);
+    assert_eq!([syncs(&world, FIRST), syncs(&world, SUCCESSOR)], [(true, false), (true, true)]);
     world.edit(Kind::GarageCluster, NAME, |it| {
         json_patch::merge(&mut it["spec"]["storage"], &json!({"dataFsync": false, "metadataFsync": false}));
     });
     world.settle();
-    assert_eq!(syncs(&world, SUCCESSOR), (true, true));
+    for member in [FIRST, SUCCESSOR] {
+        world.remove(Kind::Pod, &format!("{member}-0"));
+    }
+    world.settle();
+    assert_eq!([syncs(&world, FIRST), syncs(&world, SUCCESSOR)], [(false, false), (true, true)]);
 }
 
 #[test]

@@ -22,8 +22,11 @@ fn an_anti_affinity_is_not_applied_to_members_that_share_a_node() {
     // One of them is down for a moment.
     world.remove(Kind::Pod, POD);
     world.settle();
-    let is_applied =
-        |name| world.get(Kind::StatefulSet, name).unwrap().to_string().contains("requiredDuring");
+    let term = &anti_affinity()["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+    let is_applied = |name| {
+        let rules = super::template(&world, name)["spec"]["affinity"]["podAntiAffinity"].take();
+        rules["requiredDuringSchedulingIgnoredDuringExecution"].as_array().unwrap().contains(term)
+    };
     assert_eq!([FIRST, "site-a-storage-1", "site-a-storage-2"].map(is_applied), [false, false, true]);
     let (reason, message) = reported(&world);
     assert!(reason == "UnsafeChange" && message.contains("hold it first"), "{message}");

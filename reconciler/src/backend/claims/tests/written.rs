@@ -39,7 +39,7 @@ fn manual() -> World {
     add_claim(&mut world, "nas");
     add_node(&mut world, "n-0", &json!({ "metadata": sized(), "data": sized() }));
     add_node(&mut world, "n-1", &json!({ "metadata": sized(), "data": { "existingClaim": "nas" } }));
-    add_node(&mut world, "n-2", &json!({ "metadata": sized(), "dataPaths": [sized()], "dataFsync": true }));
+    add_node(&mut world, "n-2", &json!({ "metadata": sized(), "dataPaths": [sized()], "dataFsync": false }));
     world.settle();
     world
 }
@@ -62,10 +62,10 @@ fn hand_written_nodes_get_workloads_and_roles_and_no_group_is_generated() {
     let own = configuration(&world, "n-2");
     assert!(
         own.contains("{ path = \"/data/data-0\", capacity = \"1073741824\" }")
-            && own.contains("data_fsync = true"),
+            && own.contains("data_fsync = false"),
         "{own}"
     );
-    assert!(!configuration(&world, "n-0").contains("data_fsync"));
+    assert!(configuration(&world, "n-0").contains("data_fsync = true"));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde_json::json;
 
+use crate::backend::separation::NEEDS_A_NODE;
 use crate::controller_runtime::admission::Freed;
 use crate::observe::KubernetesView;
 use crate::operations::replace_disk::backend::claims::helper::{self, Nodes};
@@ -79,8 +80,10 @@ impl<'a> Placement<'a> {
     fn obstacle(&self, node: &Node, supply: &Supply, claims: &[PersistentVolumeClaim]) -> Option<String> {
         let name = node.name_any();
         if let Some(rule) = self.rule_against(node) {
+            let is_apart = self.site.cluster.spec.keeps_members_apart();
+            let or_share = if is_apart { format!(". {NEEDS_A_NODE}") } else { String::new() };
             return Some(format!(
-                "the {rule} of spec.storage keeps it off Node {name}; change that rule, or add a Node"
+                "the {rule} of its Pod keeps it off Node {name}; change that rule in spec.storage, or add a Node{or_share}"
             ));
         }
         if Machine::of(Some(node)) != Machine::Ready {

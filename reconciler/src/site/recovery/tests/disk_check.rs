@@ -116,23 +116,14 @@ fn each_pod_checks_its_disks_first_and_only_reads_the_data() {
     }
 }
 
-/// The hashes are those that the release before the check computes.
 #[test]
-fn no_pod_of_the_last_release_becomes_outdated_and_the_status_says_where_the_check_is_off() {
-    for (members, hash) in [(Members::Group, "9a7eae6c556f53b2"), (Members::Pool, "1165c5becde7d4f9")] {
+fn a_pod_without_the_check_is_not_outdated_and_the_status_says_where_the_check_is_off() {
+    for members in [Members::Group, Members::Pool] {
         assert!(reported(&members.settled()).contains("members.postponeLifecycle is false"));
         let mut world = checked(members);
-        // Only a federated site has the RPC timeout of that release.
-        world.edit(Kind::GarageCluster, NAME, |it| {
-            it["spec"]["layoutManagement"]["siteRole"] = json!("Writer")
-        });
-        world.settle();
-        world.objects.retain(|target, _| target.kind != Kind::Pod);
-        settle_reporting(&mut world, |_| None);
         let name = pod_on(&world, "kn-1");
         world.edit(Kind::Pod, &name, |pod| {
             pod["spec"]["initContainers"].as_array_mut().unwrap().retain(|it| it["name"] != CHECK);
-            pod["metadata"]["annotations"]["garage.rajsingh.info/pod-spec-hash"] = json!(hash);
         });
         let pods = uids(&world, Kind::Pod);
         world.settle();

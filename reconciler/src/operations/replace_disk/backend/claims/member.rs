@@ -94,7 +94,11 @@ impl Member {
         // The member may have kept rules that the spec has changed since (N65).
         let pod = spec.template.spec.get_or_insert_default();
         pod.node_selector = Some(tier.pod.node_selector.clone());
-        pod.affinity.clone_from(&tier.pod.affinity);
+        let record = site
+            .record_of(&self.name)
+            .ok_or_else(|| Error::refused(format!("{} has no GarageNode", self.name)))?;
+        pod.affinity =
+            Some(crate::backend::separation::of_successor(&site.cluster, tier.pod.affinity.clone(), record));
         pod.tolerations = Some(tier.pod.tolerations.clone());
         pod.topology_spread_constraints = Some(tier.pod.topology_spread_constraints.clone());
         let of_pod = pod.volumes.get_or_insert_default();
