@@ -96,6 +96,8 @@ pub(crate) fn end(key: &GarageKey, replaced_at: Time, info: &KeyInfo) -> Time {
         .filter(|_| revision(key) >= key.status.as_ref().and_then(|status| status.revision));
     let overlap = asked.and_then(|rotation| rotation.overlap().ok()).unwrap_or(Rotation::OVERLAP);
     let end = replaced_at.plus_seconds(i64::try_from(overlap.as_secs()).unwrap_or(i64::MAX));
-    let end = info.expiration.filter(|_| asked.is_none()).unwrap_or(end);
-    [key.spec.expires_at, info.expiration].into_iter().flatten().fold(end, Time::min)
+    // A key that was stopped while its grant was missing gets the rest of its overlap (B35).
+    let stored = info.expiration.filter(|it| *it != super::key::withdrawn());
+    let end = stored.filter(|_| asked.is_none()).unwrap_or(end);
+    [key.spec.expires_at, stored].into_iter().flatten().fold(end, Time::min)
 }

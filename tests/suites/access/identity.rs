@@ -190,6 +190,8 @@ pub(crate) async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: A
         }
         leave(&world, "earlier/nas").await?;
         world.bed.kubectl(&["delete", "namespace", "earlier-app"]).await?;
+        // Those deletions have left records, which a new Kubernetes lacks.
+        world.bed.kubectl(&["-n", "earlier", "delete", "secrets", "--all"]).await?;
     }
     Ok(())
 }

@@ -45,6 +45,15 @@ pub(crate) async fn a_pruned_key_stops_and_comes_back_unless_it_is_destroyed(bed
     }
     assert!(world.event("imported", "Retired").await?.contains(&credentials("pruned").0));
 
+    // Another secret key under the same ID does not bring the old one back.
+    let mut changed = login("pruned/login", "pruned");
+    changed["stringData"]["secret-access-key"] = credentials("changed").1.into();
+    world.create(&[changed, all[1].clone()]).await?;
+    world.wait_message(KEY, "pruned/imported", "with another secret key").await?;
+    refused(&stores[1]).await?;
+    world.create(&[login("pruned/login", "pruned")]).await?;
+    world.reconcile(KEY, "pruned/imported").await?;
+
     // The GarageBucket waits for its content, and serves the keys meanwhile. One manifest asks for other credentials.
     all[2]["spec"]["rotation"] = json!({"revision": 1});
     world.create(&all[3..]).await?;

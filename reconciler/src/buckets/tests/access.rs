@@ -421,6 +421,11 @@ fn a_rotation_only_moves_forward_and_never_extends_a_key() {
     assert_eq!(end(json!({"rotation": {"revision": 1, "overlap": "1h"}}), None), 3600);
     assert_eq!(end(json!({}), Some(start.plus_seconds(5))), 5);
     assert_eq!(end(json!({"expiresAt": TIME}), None), 0);
+    assert_eq!(
+        end(json!({}), Some(crate::buckets::key::withdrawn())),
+        86_400,
+        "its grant was missing for a while"
+    );
 }
 
 #[test]

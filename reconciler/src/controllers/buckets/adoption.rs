@@ -139,8 +139,13 @@ pub(super) async fn spend_confirmation<K: Managed>(run: &mut Run<'_, K>, id: &st
     if let Err(why) = Box::pin(ledger::remove_elsewhere(&mut run.session, id)).await {
         tracing::info!(?why, "the evidence of another GarageCluster was not removed");
     }
+    remove_confirmation(run.shared, &run.object.cluster_name(), id).await;
+}
+
+/// A confirmation answers one question, and must not answer a later one.
+pub(super) async fn remove_confirmation(shared: &Shared, cluster: &Name, id: &str) {
     let patch = json!({"metadata": {"annotations": {evidence::annotation(id): null}}});
-    if let Err(failure) = run.shared.patch(Kind::Handle, &run.object.cluster_name(), patch).await {
+    if let Err(failure) = shared.patch(Kind::Handle, cluster, patch).await {
         tracing::info!(failure.message, "a confirmation was used, but not removed");
     }
 }

@@ -88,6 +88,15 @@ pub(super) async fn take_up(run: &mut KeyRun<'_>, connection: &Connection) -> Re
     if is_gone {
         let status = handover::take_up_key(&run.object, &previous, Timestamp::now());
         let found = credentials::found(run, &info, Basis::Record(name)).await?;
+        if matches!(origin, handover::Origin::Imported(_))
+            && crate::buckets::key::is_stopped(&info)
+            && !found.is_known
+        {
+            return Err(Failure::new(
+                "spec.importKey has the ID of a deleted key with another secret key. Garage cannot change that, and the old one may have \
+                 leaked, so the key stays stopped. Import credentials with another ID, or the original ones",
+            ));
+        }
         return adoption::adopt_key(run, connection, &found, status).await.map(drop);
     }
     run.is_verified = true;

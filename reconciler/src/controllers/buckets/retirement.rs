@@ -8,12 +8,12 @@ use jiff::Timestamp;
 
 use super::connect::leaving;
 use super::session::Session;
-use super::{Kind, Shared, deletion, handover, ledger};
+use super::{Kind, Shared, adoption, deletion, handover, ledger};
 use crate::buckets::adoption::check_withdrawal;
 use crate::buckets::handover::Heir;
 use crate::buckets::record::Record;
 use crate::buckets::retirement::{Fate, is_another, notice, stopped};
-use crate::buckets::{Failure, key};
+use crate::buckets::{Failure, evidence, key};
 
 /// The poll interval for a key whose deletion waits, or whose access ends with a recent move.
 pub(super) const WAITING: Duration = Duration::from_secs(60);
@@ -44,6 +44,12 @@ pub(super) async fn follow(
     }
     // The record or Garage may have been restored from a backup, so the seven days begin again.
     if record.stopped_at.is_some() && !is_stopped {
+        let note = format!(
+            "The deleted key {id} worked again, and is stopped once more. If this repeats, another Kubernetes cluster declares it: delete \
+             its GarageKey there, or run: garage key delete --yes {id}",
+            id = key.id().unwrap_or_default()
+        );
+        shared.event(key, true, "Retired", &note).await;
         return replace(shared, record, &Record { stopped_at: None, ..record.clone() }).await;
     }
     let heir = if fate == Fate::Condemned { None } else { handover::heir(shared, key).await? };
@@ -89,6 +95,11 @@ async fn withdraw(session: &mut Session<'_>, key: &GarageKey) -> Result<(), Fail
         shared.decide(|directory| check_withdrawal(key, &ledger, directory))?;
     }
     stop(session, key, key::withdrawn()).await?;
+    for id in key.ids() {
+        if shared.decide(|directory| evidence::is_confirmed(key, id, directory)) {
+            adoption::remove_confirmation(shared, &key.cluster(), id).await;
+        }
+    }
     let note = format!(
         "Key {} no longer works, because no GarageReferenceGrant allows its namespace to use GarageCluster {}. It works again when it \
          has both its grant and its GarageKey",
