@@ -65,7 +65,7 @@ fn only_table_syncs(before: &Value, written: &Value) -> bool {
     };
     let Some(fields) = written.as_object() else { return false };
     fields.iter().all(|(field, value)| match field.as_str() {
-        "disruption" => true,
+        "disruption" | "catchUp" => true,
         "conditions" => others(value) == others(&before["conditions"]),
         "redundancy" => value.as_object().is_some_and(|fields| {
             fields.keys().all(|field| {

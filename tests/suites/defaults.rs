@@ -17,7 +17,10 @@ use serde_json::json;
 use crate::kubelet_claims::install_operator;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
-const SHORTEST: &str = "{apiVersion: garage.rajsingh.info/v1beta2, kind: GarageCluster, metadata: {name: site-a, namespace: objects}, spec: {storage: {}}}";
+const SHORTEST: &str = "apiVersion: garage.rajsingh.info/v1beta2
+kind: GarageCluster
+metadata: {name: site-a, namespace: objects}
+spec: {storage: {}}";
 /// The operator and the clients' route to the Service are on the first Node, which has no volumes.
 const NODES: [&str; 4] = ["kn-1", "kn-2", "kn-3", "kn-4"];
 

@@ -226,7 +226,7 @@ pub mod annotation {
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// On a claim: the UID of the GarageNode that it was created for.
             GARAGE_NODE_UID = "garage-node-uid";
-            /// On a claim that was created for the default user: its ID. It tells a new StatefulSet which user can read the files.
+            /// On a claim whose member runs as the default user: its ID. It tells a new StatefulSet which user can read the files.
             FILES_OWNER = "files-owner";
             /// `"true"` on a configuration that is a Secret.
             SENSITIVE_CONFIG = "sensitive-garage-config";

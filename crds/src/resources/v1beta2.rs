@@ -335,8 +335,12 @@ impl GarageClusterSpec {
 
     /// N200: whether each member on claims needs a Node of its own.
     pub fn keeps_members_apart(&self) -> bool {
-        self.replication_factor() > 1
-            && self.replication.as_ref().and_then(|it| it.allow_shared_nodes) != Some(true)
+        self.replication_factor() > 1 && !self.allows_shared_nodes()
+    }
+
+    /// `replication.allowSharedNodes`.
+    pub fn allows_shared_nodes(&self) -> bool {
+        self.replication.as_ref().is_some_and(|it| it.allow_shared_nodes == Some(true))
     }
 
     /// `replication.consistencyMode`. Defaults to consistent.

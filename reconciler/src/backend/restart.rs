@@ -114,7 +114,7 @@ pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
             && !pods::is_gated(pod)
             && (lacks_tokens
                 || is_held_up_by_dropped_image(view, pod)
-                || template.is_some_and(|it| separation::waits_in_vain(pod, it)))
+                || separation::waits_in_vain(view, pod))
             && obstacle(view, pod, true).is_none()
             && template.is_some_and(|template| missing_reference(view, template).is_none())
     };

@@ -35,6 +35,12 @@ pub(crate) async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Ru
     let file = folder.join("start.sh");
     std::fs::write(&file, script::script(plan)).map_err(text)?;
     std::fs::write(&plan.termination_log.source, "").map_err(text)?;
+    // As with a kubelet, any user can write it.
+    std::fs::set_permissions(
+        &plan.termination_log.source,
+        std::os::unix::fs::PermissionsExt::from_mode(0o666),
+    )
+    .map_err(text)?;
     let mut child = Command::new("nsenter")
         .arg(format!("--net={}", netns.display()))
         .args(["unshare", "--mount", "--pid", "--uts", "--ipc", "--", "sh", "-c", HOLDER, "holder"])

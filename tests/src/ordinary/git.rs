@@ -90,6 +90,9 @@ fn cluster(site: &Site, shape: &Shape, members: usize) -> Value {
     if shape.has(Trait::DeleteClaims) {
         storage["pvcRetentionPolicy"] = json!({"whenDeleted": "Delete", "whenScaled": "Delete"});
     }
+    if shape.has(Trait::Crowded) {
+        cluster["spec"]["replication"]["allowSharedNodes"] = true.into();
+    }
     cluster
 }
 

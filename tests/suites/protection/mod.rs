@@ -90,7 +90,7 @@ async fn on_two_nodes(
     let mut site = Site::on_claims(assets::GARAGE);
     namespace.clone_into(&mut site.namespace);
     site.claim_nodes = [shared, shared, other].map(str::to_owned).to_vec();
-    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": storage});
+    site.spec = json!({"network": {"rpcTimeout": "7s"}, "replication": {"allowSharedNodes": true}, "storage": storage});
     if site.get(&bed.client).await.is_err() {
         bed.ensure_operator().await?;
         for (node, set) in [(shared, FIRST), (shared, "second"), (other, FIRST)] {

@@ -29,6 +29,10 @@ use crate::site::updates::adoption;
 pub(crate) fn plan(view: &KubernetesView) -> Vec<Action> {
     let mut actions = release_all(view);
     actions.extend(protection::plan(view));
+    // Each of these writes requires an unchanged claim.
+    if actions.is_empty() {
+        actions = super::defaults::mark_claims(view);
+    }
     let cluster = &*view.cluster;
     if !deletes_claims(cluster) {
         actions.extend(remove_finalizer(cluster));

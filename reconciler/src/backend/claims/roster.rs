@@ -302,7 +302,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                 let mut says = startup::scheduler_says(pod);
                 // A member that has a Node waits for that one, as during a drain.
                 let is_kept_apart =
-                    pod.spec.as_ref().is_some_and(separation::is_required) && says.contains("anti-affinity");
+                    pod.spec.as_ref().is_some_and(separation::is_required) && says.contains("affinity");
                 if is_kept_apart && cordoned.is_none() {
                     says = format!("{says}. {}", separation::NEEDS_A_NODE);
                 }

@@ -2,17 +2,21 @@
 //!
 //! It is not part of a template's hash. A change therefore restarts no member, and applies to each member's next Pod.
 
+use std::collections::BTreeSet;
+
 use holdfast_crds::names::label;
 use holdfast_crds::operations::replace_disk::successor::is_named_for;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{
-    Affinity, Pod, PodAffinityTerm, PodAntiAffinity, PodSpec, WeightedPodAffinityTerm,
+    Affinity, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodAffinityTerm, PodAntiAffinity, PodSpec,
+    WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::backend::next_pod;
 use crate::observe::KubernetesView;
 use crate::site::members::scheduling::{Rules, typed};
 use crate::site::pods;
@@ -137,9 +141,36 @@ pub(super) fn add_to_member(template: &mut Value, view: &KubernetesView, name: &
     let is_apart = cluster.spec.keeps_members_apart();
     let partner = partners.first().and_then(|it| it.metadata.name.as_deref());
     let term = (is_apart && !shares).then(|| required(cluster, &own, partner));
-    let user = typed(template["spec"].get("affinity"));
-    template["spec"]["affinity"] = json!(with_terms(user, preferred(cluster, label::TIER_STORAGE), term));
-    template["metadata"]["labels"][label::PLACE] = if is_apart { own.as_str() } else { ANY_PLACE }.into();
+    let mut affinity =
+        with_terms(typed(template["spec"].get("affinity")), preferred(cluster, label::TIER_STORAGE), term);
+    if is_apart && home.is_none() {
+        avoid(&mut affinity, others.iter().filter_map(|it| machine(view, it)).collect());
+    }
+    template["spec"]["affinity"] = json!(affinity);
+    // A single copy has its place too, so that the members which a higher factor adds stay away from it.
+    template["metadata"]["labels"][label::PLACE] =
+        if cluster.spec.allows_shared_nodes() { ANY_PLACE } else { &own }.into();
+}
+
+/// Keeps a new member off the Nodes of the others by name. An anti-affinity sees only Pods, so the new one could take the Node of a
+/// member that is restarting or held.
+fn avoid(affinity: &mut Affinity, hosts: BTreeSet<&str>) {
+    if hosts.is_empty() {
+        return;
+    }
+    let of_nodes = affinity.node_affinity.get_or_insert_default();
+    let terms = &mut of_nodes
+        .required_during_scheduling_ignored_during_execution
+        .get_or_insert_default()
+        .node_selector_terms;
+    if terms.is_empty() {
+        terms.push(NodeSelectorTerm::default());
+    }
+    let values = Some(hosts.into_iter().map(str::to_owned).collect());
+    let others = NodeSelectorRequirement { key: HOSTNAME.to_owned(), operator: "NotIn".to_owned(), values };
+    for term in terms {
+        term.match_expressions.get_or_insert_default().push(others.clone());
+    }
 }
 
 /// A gateway holds no copy, so it only prefers a Node without another, and only if the user has no rules for it.
@@ -159,7 +190,10 @@ pub(crate) fn of_successor(cluster: &GarageCluster, user: Option<Affinity>, memb
     with_terms(user, preferred(cluster, label::TIER_STORAGE), term)
 }
 
-/// Whether a Pod waits for a Node under a term that its template no longer has.
-pub(crate) fn waits_in_vain(pod: &Pod, template: &PodSpec) -> bool {
-    pods::node_name(pod).is_none() && pod.spec.as_ref().is_some_and(is_required) && !is_required(template)
+/// Whether a Pod finds no Node under rules that its template no longer has.
+pub(crate) fn waits_in_vain(view: &KubernetesView, pod: &Pod) -> bool {
+    let rules =
+        |pod: &PodSpec| (is_required(pod), pod.affinity.as_ref().and_then(|it| it.node_affinity.clone()));
+    let specs = pod.spec.as_ref().filter(|it| is_required(it)).zip(next_pod::changed_template(view, pod));
+    pods::unschedulable(pod).is_some() && specs.is_some_and(|(own, template)| rules(own) != rules(template))
 }

@@ -117,3 +117,38 @@ fn exactly_one_service_has_the_admin_port_and_it_is_public_only_on_request(
     world.settle();
     assert_eq!(with_admin(&world), ["site-a"]);
 }
+
+#[rstest]
+#[case::stricter(json!({"runAsNonRoot": true}), json!(65532))]
+#[case::mistake(json!({"runAsUser": 1000}), Value::Null)]
+fn an_edit_of_the_security_context_can_be_reverted(#[case] context: Value, #[case] meanwhile: Value) {
+    let mut world = settled();
+    for (context, user) in [(context, meanwhile), (Value::Null, json!(65532))] {
+        edit(&mut world, |spec| {
+            json_patch::merge(&mut spec["storage"], &json!({"securityContext": context}))
+        });
+        world.settle();
+        assert_eq!(identity(&world)[0], user);
+    }
+}
+
+#[rstest]
+#[case::the_default(65532, json!(65532))]
+#[case::root(0, Value::Null)]
+fn claims_remember_whether_their_files_are_those_of_the_default_user(
+    #[case] user: i64,
+    #[case] expected: Value,
+) {
+    let mut world = settled();
+    if user != 0 {
+        as_before_the_defaults(&mut world);
+    }
+    edit(&mut world, |spec| spec["storage"]["securityContext"] = json!({"runAsUser": user}));
+    for kinds in [&[Kind::Pod][..], &[Kind::Pod, Kind::StatefulSet]] {
+        world.settle();
+        world.objects.retain(|target, _| !kinds.contains(&target.kind));
+        world.settle();
+        edit(&mut world, |spec| json_patch::merge(&mut spec["storage"], &json!({"securityContext": null})));
+    }
+    assert_eq!(identity(&world)[0], expected);
+}

@@ -30,6 +30,8 @@ fn members_need_nodes_of_their_own_if_they_hold_copies_of_the_same_data(
     edit(&mut world, |spec| json_patch::merge(&mut spec["replication"], &replication));
     world.settle();
     assert_eq!(kept_apart(&world), [is_apart; 3]);
+    let place = &template(&world, FIRST)["metadata"]["labels"]["garage.rajsingh.info/place"];
+    assert_eq!(place, if replication["allowSharedNodes"] == true { "Any" } else { FIRST });
 }
 
 #[test]
@@ -85,14 +87,30 @@ fn a_member_without_a_node_names_the_setting_and_gets_a_new_pod_once_that_is_set
     let mut world = World::on_claims(&NODES[..2]);
     world.settle();
     let why = "0/2 nodes are available: 2 node(s) didn't match pod anti-affinity rules.";
-    world.edit(Kind::Pod, pod, |it| {
-        it["status"]["conditions"] = json!([{"type": "PodScheduled", "status": "False", "message": why}]);
+    let refuse = |world: &mut World| {
+        world.edit(Kind::Pod, pod, |it| {
+        it["status"]["conditions"] = json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": why}]);
     });
+    };
+    refuse(&mut world);
     assert!(
         reported(&world).1.contains("set spec.replication.allowSharedNodes to true"),
         "{}",
         reported(&world).1
     );
+    // Its next Pod cannot take the Node of a member that is restarting.
+    for node in &NODES[..2] {
+        world
+            .edit(Kind::Node, node, |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = (*node).into());
+    }
+    world.settle();
+    let affinity = &world.get(Kind::Pod, pod).unwrap()["spec"]["affinity"]["nodeAffinity"];
+    let term = &affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0];
+    assert_eq!(
+        term["matchExpressions"],
+        json!([{"key": "kubernetes.io/hostname", "operator": "NotIn", "values": ["kn-1", "kn-2"]}])
+    );
+    refuse(&mut world);
     let uids = |world: &World| {
         world.of(Kind::Pod).into_iter().map(|it| it["metadata"]["uid"].clone()).collect::<Vec<_>>()
     };
