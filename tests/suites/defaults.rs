@@ -145,6 +145,15 @@ pub(crate) async fn survives_a_power_cut(
     names: &[&str],
     load: &Load,
 ) -> Result<()> {
+    // Garage never syncs its key and its markers. Linux writes them within 35 s of its first start, which this test does not wait for.
+    for node in names {
+        nodes
+            .shell(
+                node,
+                &format!("sync -f {} {}", claims::path(FIRST, "metadata"), claims::path(FIRST, "data")),
+            )
+            .await?;
+    }
     // These objects have blocks, but other tests count only larger ones.
     load.write(40, 8 << 10).await?;
     futures::future::try_join_all(names.iter().map(|node| nodes.lose_power(node))).await?;
