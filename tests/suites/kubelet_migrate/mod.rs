@@ -306,7 +306,10 @@ async fn the_way_back_leaves_no_condition_of_this_operator(bed: Arc<Bed>) -> Tes
     );
 
     migrate(&bed, &["--back", "--verify"], 3).await?;
-    let report = migrate(&bed, &["--back"], 0).await?;
+    // The rollout of the defaults still waits for the image on one Node.
+    assert!(migrate(&bed, &["--back"], 3).await?.contains("a rollout is waiting"));
+    admin.edit(json!({"updateStrategy": {"type": "OnDelete"}})).await?;
+    let report = eventually("the rollout has ended", async || migrate(&bed, &["--back"], 0).await).await?;
     follow(&bed, &report, &[text(&previous::chart(&bed, true)?)]).await?;
     migrate(&bed, &["--back", "--verify"], 0).await?;
 

@@ -107,7 +107,8 @@ impl Builder<'_> {
             let mut new = object.clone();
             new.as_object_mut().unwrap().remove("status");
             new["metadata"].as_object_mut().unwrap().remove("uid");
-            let create = ["create", "-f", "-", "-o", "jsonpath={.metadata.uid}"];
+            // garage-operator has written these objects last, with the fields that it adds to a manifest.
+            let create = ["create", "--field-manager=manager", "-f", "-", "-o", "jsonpath={.metadata.uid}"];
             let uid = self.bed.kubectl_with(&create, Some(&self.fill(&new))).await?;
             let (kind, name) =
                 (object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap());
