@@ -125,7 +125,7 @@ fn an_edit_of_the_security_context_can_be_reverted(#[case] context: Value, #[cas
     let mut world = settled();
     for (context, user) in [(context, meanwhile), (Value::Null, json!(65532))] {
         edit(&mut world, |spec| {
-            json_patch::merge(&mut spec["storage"], &json!({"securityContext": context}))
+            json_patch::merge(&mut spec["storage"], &json!({"securityContext": context}));
         });
         world.settle();
         assert_eq!(identity(&world)[0], user);
