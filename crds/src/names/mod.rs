@@ -208,6 +208,8 @@ pub mod annotation {
             POD_EXTRAS_HASH = "pod-extras-hash";
             /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
             POD_METADATA_HASH = "pod-metadata-hash";
+            /// On the Pod of a member on claims: 16 hex characters, which reveal a scheduling rule that the operator has removed.
+            POD_AFFINITY_HASH = "pod-affinity-hash";
             /// On a Pod: the revision of the operator's defaults. A rollout restarts a Pod with another one, without a change of the spec.
             POD_DEFAULTS = "pod-defaults";
             /// On a workload: digests of the Pod template that the operator last wrote, and the generation that this produced.

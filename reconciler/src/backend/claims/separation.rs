@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::names::label;
+use holdfast_crds::names::annotation::workload::POD_AFFINITY_HASH;
+use holdfast_crds::names::{h16, label};
 use holdfast_crds::operations::replace_disk::successor::is_named_for;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
@@ -146,7 +147,9 @@ pub(super) fn add_to_member(template: &mut Value, view: &KubernetesView, name: &
     if is_apart && home.is_none() {
         avoid(&mut affinity, others.iter().filter_map(|it| machine(view, it)).collect());
     }
-    template["spec"]["affinity"] = json!(affinity);
+    let affinity = json!(affinity);
+    template["metadata"]["annotations"][POD_AFFINITY_HASH] = h16(&affinity.to_string()).into();
+    template["spec"]["affinity"] = affinity;
     // A single copy has its place too, so that the members which a higher factor adds stay away from it.
     template["metadata"]["labels"][label::PLACE] =
         if cluster.spec.allows_shared_nodes() { ANY_PLACE } else { &own }.into();

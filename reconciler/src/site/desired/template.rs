@@ -1,8 +1,8 @@
 //! Brings the Pod template of a workload up to date. What the spec no longer has is removed (N59), and what admission adds stays (N160).
 
 use holdfast_crds::names::annotation::workload::{
-    ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_DEFAULTS, POD_EXTRAS_HASH,
-    POD_METADATA_HASH, POD_SPEC_HASH, TEMPLATE_WRITTEN,
+    ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_AFFINITY_HASH, POD_DEFAULTS,
+    POD_EXTRAS_HASH, POD_METADATA_HASH, POD_SPEC_HASH, TEMPLATE_WRITTEN,
 };
 use holdfast_crds::names::{PREFIX, h16, label};
 use holdfast_crds::reports::conditions::PoolsReason;
@@ -246,6 +246,7 @@ fn users_metadata(workload: &Value) -> String {
         ACTIVATION_VALUE,
         CLOSED_TO_CLIENTS,
         CONFIG_HASH,
+        POD_AFFINITY_HASH,
         POD_DEFAULTS,
         POD_EXTRAS_HASH,
         POD_METADATA_HASH,

@@ -45,8 +45,13 @@ proptest! {
         let (calm, mut crashed) = (settled(), World::on_claims(&NODES));
         let mut next = picks.iter().cycle();
         crashed.settle_crashing(|_| *next.next().unwrap());
-        let kinds = [Kind::GarageNode, Kind::StatefulSet, Kind::PersistentVolumeClaim, Kind::ConfigMap];
+        let kinds = [Kind::GarageNode, Kind::PersistentVolumeClaim, Kind::ConfigMap];
         prop_assert_eq!(objects(&calm, &kinds), objects(&crashed, &kinds));
+        // An update spells out the kind of each claim template, so these are compared as typed values.
+        let sets = |world: &World| -> Vec<_> {
+            world.kubernetes().stateful_sets.values().map(|it| (it.metadata.uid.clone(), it.spec.clone())).collect()
+        };
+        prop_assert_eq!(sets(&calm), sets(&crashed));
         prop_assert_eq!(&crashed.versions, &calm.versions);
     }
 }

@@ -122,3 +122,15 @@ fn a_member_without_a_node_names_the_setting_and_gets_a_new_pod_once_that_is_set
         [true, true, false]
     );
 }
+
+#[test]
+fn an_added_member_avoids_the_nodes_of_the_others_only_until_it_has_its_own() {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    world.settle();
+    edit(&mut world, |spec| spec["storage"]["replicas"] = 4.into());
+    world.settle();
+    let avoids = |pod: &Value| pod["spec"]["affinity"].get("nodeAffinity").is_some();
+    assert!(avoids(world.get(Kind::Pod, "site-a-storage-3-0").unwrap()));
+    assert!(!avoids(&template(&world, "site-a-storage-3")));
+    assert!(world.plan().rolling.unwrap().members.unwrap().iter().all(|it| it.is_current));
+}
