@@ -131,7 +131,7 @@ fn is_drained(node: &Node) -> bool {
         || taints(node).any(|taint| DRAIN_TAINTS.contains(&taint.key.as_str()))
 }
 
-/// Why a guard that is not Ready will not become so by itself.
+/// The lasting problem that keeps a guard from becoming Ready.
 fn failure(guard: &Pod) -> Option<String> {
     if let Some(why) = pods::unschedulable(guard) {
         return Some(format!("it cannot be scheduled ({why:.200})"));
