@@ -129,6 +129,11 @@ async fn an_answer_that_is_not_taken_is_dropped_and_gives_back_its_budget() {
     let mut deaf = bed.connect(&["http/1.1"]).await;
     deaf.write_all(head(CONVERT, size).as_bytes()).await.unwrap();
     deaf.write_all(list.as_bytes()).await.unwrap();
+    // TLS keeps the end of the request while the socket is full.
+    deaf.flush().await.unwrap();
+    let mut status = [0; 12];
+    timeout(PATIENCE, deaf.read_exact(&mut status)).await.expect("no answer begins").unwrap();
+    assert_eq!(&status, b"HTTP/1.1 200");
     // The response fills the socket. Meanwhile, another request of the same size is rejected for overload.
     let mut refused = 0;
     let begun = Instant::now();

@@ -138,6 +138,7 @@ impl Bed {
         let mut stream = self.connect(&["http/1.1"]).await;
         // The server may close while we still write.
         let _ = stream.write_all(bytes).await;
+        let _ = stream.flush().await;
         let mut got = Vec::new();
         let _ = tokio::time::timeout(wait, stream.read_to_end(&mut got)).await;
         String::from_utf8_lossy(&got).into_owned()
