@@ -158,15 +158,16 @@ async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restart
     let clients = Clients::start(&admin, beside::SERVICE, &through_the_gateway).await?;
     pause_a_replacement(&admin, &member).await?;
 
-    let layout = async || Result::Ok(world.admin_get("GetClusterLayout").await?["version"].take());
-    let (before, version, repairs) = (lasting(&world).await?, layout().await?, site.launches(bed)?);
+    let layout =
+        async |world: &World| Result::Ok(world.admin_get("GetClusterLayout").await?["version"].take());
+    let (before, version, repairs) = (lasting(&world).await?, layout(&world).await?, site.launches(bed)?);
     assert_eq!(before.pods.len(), 3, "two members and the gateway: {:?}", before.pods);
     upgrade(bed).await?;
     bed.wait_until_idle(site, WITHIN).await?;
     world.reconcile(BUCKET, "photos").await?;
     world.reconcile(KEY, "photos-app").await?;
     assert_eq!(lasting(&world).await?, before);
-    assert_eq!((layout().await?, site.launches(bed)?), (version.clone(), repairs));
+    assert_eq!((layout(&world).await?, site.launches(bed)?), (version.clone(), repairs));
     admin.hold_reason("SafeToService").await?;
 
     claims::add_volumes(bed, NODE, "second").await?;
@@ -193,10 +194,11 @@ async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restart
     assert!(output.contains("may be deleted: kubectl delete persistentvolume kn-3-first-data"), "{output}");
     site.wait_reason(bed, "DiskReplaced", "Completed", WITHIN).await?;
     assert_ne!(site.identity(bed, &member).await?, identity);
-    assert_eq!(layout().await?.as_i64(), version.as_i64().map(|version| version + 1));
+    // The members have new addresses.
+    let world = self::world(&admin).await?;
+    assert_eq!(layout(&world).await?.as_i64(), version.as_i64().map(|version| version + 1));
     // One more object was written to wait for the key's permission.
     assert_eq!(bed.disks.blocks(NODE, &claims::path("second", "data"))?.len(), OBJECTS + 1);
-    let world = self::world(&admin).await?;
     let after = lasting(&world).await?;
     assert_eq!(
         (&after.secrets, &after.keys, &after.buckets),
@@ -209,5 +211,6 @@ async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restart
     clients.finish().await?;
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    println!("measured: {report:?}");
     admin.read_back_from_members(&load).await
 }
