@@ -52,8 +52,8 @@ pub(crate) fn secrets_to_read(
     forms().chain(&defaulted).flat_map(|site| secrets::to_read(site, have)).collect()
 }
 
-/// Plans one reconcile of a site's members.
-pub(crate) fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
+/// Plans one reconcile of a site's members. After `writeback` seconds, Linux has written a file that nobody has synced.
+pub(crate) fn step(input: &Input<'_>, writeback: i64, now: Timestamp) -> SitePlan {
     let kubernetes = &input.observation.kubernetes;
     let cluster = spec::ClusterView::new(&kubernetes.cluster);
     if !input.settings.manage
@@ -65,7 +65,7 @@ pub(crate) fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
     }
     let site = spec::read(&cluster, input.settings);
     let tokens = site.as_ref().ok().and_then(|site| tokens::read(site, kubernetes, cluster.is_suspended()));
-    let mut step = plan(input, &cluster, site, now).unwrap_or_else(refused);
+    let mut step = plan(input, &cluster, site, writeback, now).unwrap_or_else(refused);
     if let Some(rolling) = &mut step.rolling {
         rolling.tokens = tokens;
     }
@@ -120,6 +120,7 @@ fn plan(
     input: &Input<'_>,
     cluster: &spec::ClusterView<'_>,
     site: Result<Site, Refusal>,
+    writeback: i64,
     now: Timestamp,
 ) -> Result<SitePlan, Refusal> {
     let (mut step, mut problems) = (SitePlan::default(), Vec::new());
@@ -133,7 +134,7 @@ fn plan(
     planner.budgets(&mut step, &mut problems);
     planner.processes(&mut step, &mut problems);
     let refills = speed::plan(&declared.site, &members.roster, input, now, &mut step);
-    planner.layout(&mut step, &mut problems);
+    planner.layout(writeback, &mut step, &mut problems);
     clients::plan(&members.roster, input, now, &mut step, &mut problems);
     planner.status(&mut step, problems);
     node_status::plan(&declared.site, &members.roster, input, &refills, now, &mut step.actions);
@@ -245,7 +246,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Assigns roles, and keeps the records of who had which.
-    fn layout(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
+    fn layout(&self, writeback: i64, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
         let doubt = self.recovery.lost_metadata(input).or_else(|| self.recovery.doubt(input));
         // U5: smaller capacities enter the layout together, or data would move to the members that still have the old one.
@@ -256,7 +257,9 @@ impl<'a> Planner<'a> {
             && doubt.is_none()
             && !is_resizing
             && !factor_change::owns_layout(&input.observation.kubernetes.cluster);
-        problems.extend(doubt);
+        let unsynced = layout::awaits_writeback(roster, input, writeback, self.now).filter(|_| may_assign);
+        let may_assign = may_assign && unsynced.is_none();
+        problems.extend(doubt.into_iter().chain(unsynced));
         layout::plan(site, roster, input, self.cluster, may_assign, &mut step.actions, problems);
         self.recovery.plan(roster, input, step);
     }

@@ -595,7 +595,7 @@ impl Shared {
         if report.failures.len() >= 10 {
             report.failures.remove(0);
         }
-        report.failures.push(error.to_string());
+        report.failures.push(format!("{:.0}: {error}", Timestamp::now()));
     }
 }
 

@@ -1,20 +1,21 @@
-//! What a site gets without any setting, on real kubelets. `kubelet_claims` runs the short forms.
+//! What a site gets without any setting, on real kubelets and with the production waits. `kubelet_claims` runs the short forms.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_tests::bed::kubelets::Kubelets;
-use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::bed::{Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
-use holdfast_tests::load::{Load, Pace};
+use holdfast_tests::load::{Load, Pace, Store, content};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::json;
 
-use crate::kubelet_claims::install_operator;
+use crate::access::tenant::{accepted, refused};
+use crate::kubelet_claims::install_with;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
 const SHORTEST: &str = "apiVersion: garage.rajsingh.info/v1beta2
@@ -38,7 +39,7 @@ async fn the_shortest_manifest_is_safe(bed: Arc<Bed>) -> TestResult {
         bed.kubectl(&["label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted"])
             .await?;
     }
-    install_operator(&bed).await?;
+    install_with(&bed, json!([])).await?;
     // The first of them has volumes for all members.
     for (node, set) in [("kn-2", "second"), ("kn-2", "third")] {
         nodes.shell(node, &format!("mkdir -p /srv/{set}/metadata /srv/{set}/data")).await?;
@@ -81,15 +82,16 @@ async fn the_shortest_manifest_is_safe(bed: Arc<Bed>) -> TestResult {
         admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?,
         3900,
     );
-    let mut load = Load::new(Arc::new(admin.site.store(&members, "photos").await?.through_service(service)?));
+    let mut load = Load::new(Arc::new(admin.site.store(&members, "load").await?.through_service(service)?));
     eventually("the Service has an endpoint", async || Ok(load.write(1, 1_000).await?)).await?;
 
+    survives_a_power_cut(&admin, &nodes, &NODES[1..], &load).await?;
     leaks_nothing(&admin, &load).await?;
     for object in ["namespace/objects", "pvc/data-site-a-storage-0-0"] {
         let refusal = admin.kubectl(&format!("delete --wait=false {object}")).await.unwrap_err();
         assert!(refusal.to_string().contains("protected from deletion"), "{refusal}");
     }
-    survives_a_power_cut(&admin, &nodes, &NODES[1..], &load).await?;
+    a_pruned_key_comes_back(&admin, service).await?;
 
     admin.wait_for("next").await?;
     let retried = load.report().asked_again;
@@ -97,10 +99,15 @@ async fn the_shortest_manifest_is_safe(bed: Arc<Bed>) -> TestResult {
     admin.kubectl("drain kn-3 --ignore-daemonsets --delete-emptydir-data --timeout=5m").await?;
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty() && report.asked_again == retried, "{report:?}");
+    admin.kubectl("uncordon kn-3").await?;
+    admin.site.wait_up_within(&bed, WITHIN).await?;
+
+    let (last, other) = (admin.site.member(&bed, "kn-2").await?, admin.site.member(&bed, "kn-3").await?);
+    nodes.power_off("kn-4").await?;
+    serves_beside_a_dead_machine(&load.store().at(last.s3())).await?;
 
     // Without a quorum, Garage answers 503, and Garage 2.5 logs a warning with the URL.
-    let (last, other) = (admin.site.member(&bed, "kn-2").await?, admin.site.member(&bed, "kn-4").await?);
-    admin.kubectl("cordon kn-4").await?;
+    admin.kubectl("cordon kn-3").await?;
     admin.kubectl(&format!("delete pod {}", other.pod)).await?;
     eventually("a request fails", async || match load.store().get_at(last.s3(), "any").await {
         Err(error) if error.to_string().contains("503") => Ok(()),
@@ -108,6 +115,40 @@ async fn the_shortest_manifest_is_safe(bed: Arc<Bed>) -> TestResult {
     })
     .await?;
     has_no_signature(&admin, &last.pod).await
+}
+
+async fn a_pruned_key_comes_back(admin: &Admin, service: SocketAddr) -> Result<()> {
+    let example = tools::workspace().join("examples/bucket.yaml").display().to_string();
+    let credentials = async || {
+        admin.kubectl(&format!("apply -f {example}")).await?;
+        admin.kubectl("wait --for=condition=Ready garagekey/photos-app --timeout=5m").await?;
+        let template =
+            "{{.data.AWS_ACCESS_KEY_ID|base64decode}}:{{.data.AWS_SECRET_ACCESS_KEY|base64decode}}";
+        admin.kubectl(&format!("get secret photos-app -o go-template={template}")).await
+    };
+    let before = credentials().await?;
+    let (id, secret) = before.split_once(':').ok_or("the Secret has no credentials")?;
+    let store = Store::with_key("photos", id, secret, service).through_service(service)?;
+    accepted(&store).await?;
+    admin.kubectl(&format!("delete --wait=false -f {example}")).await?;
+    admin.kubectl("wait --for=delete garagekey/photos-app secret/photos-app --timeout=5m").await?;
+    refused(&store).await?;
+    assert!(credentials().await? == before, "the key has other credentials");
+    accepted(&store).await
+}
+
+/// Garage takes a machine without power for up, so a request that has asked it waits for the RPC timeout.
+async fn serves_beside_a_dead_machine(store: &Store) -> Result<()> {
+    let request = async |number: u32| {
+        tokio::time::sleep(Duration::from_secs(2) * number).await;
+        let (key, begun) = (format!("beside-{number}"), Instant::now());
+        store.put(&key, content(&key, 8 << 10)).await?;
+        assert_eq!(store.get(&key).await?, content(&key, 8 << 10));
+        Result::Ok(begun.elapsed().as_secs())
+    };
+    let seconds = futures::future::try_join_all((0..40).map(request)).await?;
+    println!("measured: seconds for a write and a read beside a dead machine: {seconds:?}");
+    Ok(())
 }
 
 async fn has_no_signature(admin: &Admin, pod: &str) -> Result<()> {
@@ -145,15 +186,11 @@ pub(crate) async fn survives_a_power_cut(
     names: &[&str],
     load: &Load,
 ) -> Result<()> {
-    // Garage never syncs its key and its markers. Linux writes them within 35 s of its first start, which this test does not wait for.
-    for node in names {
-        nodes
-            .shell(
-                node,
-                &format!("sync -f {} {}", claims::path(FIRST, "metadata"), claims::path(FIRST, "data")),
-            )
-            .await?;
-    }
+    // Linux has written the older files by default, but this machine may be set to wait longer.
+    let (metadata, data) = (claims::path(FIRST, "metadata"), claims::path(FIRST, "data"));
+    let writeback =
+        format!("find {metadata} {data} -maxdepth 1 -type f ! -newermt '35 seconds ago' -exec sync {{}} +");
+    futures::future::try_join_all(names.iter().map(|node| nodes.shell(node, &writeback))).await?;
     // These objects have blocks, but other tests count only larger ones.
     load.write(40, 8 << 10).await?;
     futures::future::try_join_all(names.iter().map(|node| nodes.lose_power(node))).await?;

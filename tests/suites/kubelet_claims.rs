@@ -197,13 +197,13 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
 async fn the_example_leaks_nothing_and_survives_a_power_cut(_: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
     defaults::leaks_nothing(&scenario.admin, &scenario.load).await?;
-    defaults::survives_a_power_cut(
-        &scenario.admin,
-        &scenario.nodes,
-        &["kn-1", "kn-2", "kn-3"],
-        &scenario.load,
-    )
-    .await?;
+    // The short waits give Linux no time to write Garage's key and markers (N207).
+    let names = ["kn-1", "kn-2", "kn-3"];
+    let sync = format!("sync -f {} {}", claims::path(FIRST, "metadata"), claims::path(FIRST, "data"));
+    for node in names {
+        scenario.nodes.shell(node, &sync).await?;
+    }
+    defaults::survives_a_power_cut(&scenario.admin, &scenario.nodes, &names, &scenario.load).await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

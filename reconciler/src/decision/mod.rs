@@ -122,7 +122,7 @@ fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     // The members, and what is proven of their data.
     let held = maintenance::held(&observation.kubernetes);
     let of_site = input.for_site(held.as_ref());
-    let site = site_plan::step(&of_site, input.now);
+    let site = site_plan::step(&of_site, timings.writeback, input.now);
     let for_proofs = proofs::site(input);
     let mut evidence = evidence::stored(input);
     let proof = proofs::redundancy(input, &for_proofs, evidence.as_mut());

@@ -7,7 +7,7 @@ mod requests;
 mod retirement;
 mod revocation;
 mod rotation;
-mod tenant;
+pub(crate) mod tenant;
 
 use holdfast_tests::suite::Suite;
 use holdfast_tests::{bed, test};

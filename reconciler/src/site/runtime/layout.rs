@@ -10,13 +10,15 @@ use holdfast_crds::names::tag;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::replace_disk::successor;
 use holdfast_crds::reports::conditions::PoolsReason;
+use jiff::Timestamp;
 
 use crate::act::{Action, same_change};
+use crate::observe::kubernetes::started_at;
 use crate::observe::{Core, Role, StagedChange, evaluate};
 use crate::operations::layout_change;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec::ClusterView;
-use crate::site::members::member::{Member, Roster};
+use crate::site::members::member::{self, Member, Roster};
 use crate::site::members::{moved_in, removed};
 use crate::site::problem::Problem;
 use crate::site::{Input, recovery};
@@ -102,6 +104,36 @@ pub(crate) fn of_members<'m, 'a>(
         }
     }
     ours
+}
+
+/// N207: why the first layout has to wait. Garage syncs neither its key nor its markers, and does not start without them.
+pub(crate) fn awaits_writeback(
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    writeback: i64,
+    now: Timestamp,
+) -> Option<Problem> {
+    input
+        .observation
+        .garage
+        .core
+        .as_ref()
+        .ok()
+        .filter(|it| !it.layout.roles.values().any(Role::is_storage))?;
+    // Only the first run of a container counts, so a member that keeps crashing cannot hold back the others.
+    let is_new = |member: &&Member<'_>| {
+        let age = member.pod.and_then(started_at).map(|at| now.duration_since(at).as_secs());
+        member.process.as_ref().is_some_and(|it| it.incarnation.restarts == 0)
+            && age.is_some_and(|age| (-writeback..writeback).contains(&age))
+    };
+    let new: BTreeSet<_> = members.all.values().filter(is_new).map(|member| member.name.clone()).collect();
+    (!new.is_empty()).then(|| {
+        let message = format!(
+            "{} just started. The first layout waits {writeback} s, so that a power cut cannot erase a new identity",
+            member::list(&new, "has", "have")
+        );
+        Problem::new(PoolsReason::WaitingForMembers, message)
+    })
 }
 
 /// Stages and applies what the layout lacks.

@@ -46,7 +46,7 @@ impl Site {
             settings: &self.world.settings,
             entropy: &[0; 32],
         };
-        step(&input, self.at)
+        step(&input, 0, self.at)
     }
 
     /// One reconcile, 20 s after the last.

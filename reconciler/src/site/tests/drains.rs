@@ -167,7 +167,7 @@ fn a_quota_that_refuses_what_the_spec_does_not_ask_for_leaves_the_site_ready_and
             settings: &world.settings,
             entropy: &[0; 32],
         };
-        let plan = crate::site_plan::step(&input, now());
+        let plan = crate::site_plan::step(&input, 0, now());
         let remark = plan.eviction.as_ref().map(Guard::remark).unwrap();
         assert!(remark.contains(words) && remark.contains("exceeded quota"), "{remark}");
         assert!(plan.condition.unwrap().is_true());

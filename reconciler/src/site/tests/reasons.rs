@@ -301,6 +301,33 @@ fn the_first_layout_waits_for_factor_members() {
 }
 
 #[test]
+fn the_first_layout_waits_until_new_keys_are_on_the_disks() {
+    let started = |world: &mut World, seconds: i64, restarts: i32| {
+        let at = crate::testing::sim::pools::now() - jiff::SignedDuration::from_secs(seconds);
+        world.edit(Kind::Pod, "site-a-storage-fast-kn-1", |pod| {
+            pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(at);
+            pod["status"]["containerStatuses"][0]["restartCount"] = json!(restarts);
+        });
+    };
+    // A start in the far future comes from a wrong clock.
+    for (seconds, restarts, versions) in [(59, 0, 0), (-5, 0, 0), (60, 0, 1), (5, 1, 1), (-3600, 0, 1)] {
+        let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+        world.disks.get_mut("kn-3").unwrap().mounted = false;
+        world.settle();
+        started(&mut world, seconds, restarts);
+        world.disks.get_mut("kn-3").unwrap().mounted = true;
+        world.settle();
+        assert_eq!(world.versions.len(), versions, "{seconds} s, {restarts} restarts");
+        if versions == 0 {
+            shows(&world, PoolsReason::WaitingForMembers, &["fast/kn-1 has just started", "60 s"]);
+        } else {
+            started(&mut world, 5, 0);
+            shows(&world, PoolsReason::Converged, &[]);
+        }
+    }
+}
+
+#[test]
 fn a_disk_that_is_gone_after_its_node_restarted_is_named_too() {
     let mut world = site();
     world.edit(Kind::Pod, "site-a-storage-fast-kn-3", |p| {
@@ -594,7 +621,7 @@ fn what_the_api_server_refuses_is_reported_in_the_next_reconcile() {
         settings: &world.settings,
         entropy: &[0; 32],
     };
-    let condition = crate::site_plan::step(&input, crate::testing::sim::pools::now()).condition.unwrap();
+    let condition = crate::site_plan::step(&input, 0, crate::testing::sim::pools::now()).condition.unwrap();
     assert_eq!(condition.reason, PoolsReason::ConfigurationInvalid);
     assert!(condition.message.contains("refuses DaemonSet objects/x: a label is invalid"));
 }

@@ -256,7 +256,7 @@ impl Watched {
         let mut memory = self.world.memory(observation);
         memory.requests.clone_from(&self.before);
         let settings = &self.world.settings;
-        step(&Input { observation, memory: &memory, held: None, settings, entropy: &[0; 32] }, self.at)
+        step(&Input { observation, memory: &memory, held: None, settings, entropy: &[0; 32] }, 0, self.at)
     }
 }
 

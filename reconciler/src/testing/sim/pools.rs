@@ -372,6 +372,7 @@ impl World {
                 settings: &self.settings,
                 entropy: &entropy,
             },
+            crate::operations::proof::Timings::default().writeback,
             now(),
         )
     }

@@ -158,7 +158,7 @@ fn the_client_service_has_endpoints_at_every_step_of_an_adoption() {
             settings: &world.settings,
             entropy: &[0; 32],
         };
-        let planned = step(&input, now() + jiff::SignedDuration::from_secs(seconds));
+        let planned = step(&input, 0, now() + jiff::SignedDuration::from_secs(seconds));
         for action in &planned.actions {
             world.perform(action);
             assert_eq!(endpoints(&world), 3, "after {action:?}");

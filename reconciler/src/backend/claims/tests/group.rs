@@ -101,14 +101,14 @@ fn a_refused_expansion_is_reported_and_not_repeated_at_once() {
         settings: &world.settings,
         entropy: &[0; 32],
     };
-    let step = crate::site_plan::step(&input, now());
+    let step = crate::site_plan::step(&input, 0, now());
     let condition = step.condition.unwrap();
     assert!(
         condition.is_true() && condition.message.contains("5Gi (the class cannot resize)"),
         "{condition:?}"
     );
     assert_eq!(step.actions, []);
-    let later = crate::site_plan::step(&input, now() + jiff::SignedDuration::from_mins(11));
+    let later = crate::site_plan::step(&input, 0, now() + jiff::SignedDuration::from_mins(11));
     assert!(matches!(later.actions[..], [Action::Patch { .. }]));
 }
 

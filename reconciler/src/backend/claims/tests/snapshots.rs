@@ -164,7 +164,7 @@ fn a_member_whose_snapshots_fail_or_may_not_fit_is_named() {
         settings: &settings,
         entropy: &[0; 32],
     };
-    let planned = step(&input, now());
+    let planned = step(&input, 0, now());
     let message = &planned.condition.as_ref().unwrap().message;
     assert!(message.contains("snapshots of site-a-storage-0 (last success: unknown) fail"), "{message}");
     assert!(message.contains("metadata disk of site-a-storage-1 is more than 75 % full"), "{message}");
