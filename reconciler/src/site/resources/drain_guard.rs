@@ -21,8 +21,8 @@ const DRAIN_TAINTS: [&str; 3] =
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Standing<'a> {
     Runs(&'a Pod),
-    /// The guard is about to run.
-    Starts,
+    /// The guard is about to run. It has a Pod once that is created.
+    Starts(Option<&'a Pod>),
     /// The guard was evicted, and the member may go down at any time.
     Drained,
     /// Why no guard can run. A drain of this Node does not wait, and no other waits for this guard.
@@ -52,9 +52,10 @@ pub(super) fn delete_all(view: &KubernetesView) -> impl Iterator<Item = Action> 
     view.drain_guards.values().filter(|pod| is_live(pod)).map(|pod| pods::delete(pod))
 }
 
-/// A member that does not run gets no guard, so that its Node can be drained.
-pub(super) fn read<'a>(cluster: &ClusterId, input: &Input<'a>) -> Guards<'a> {
+/// A member that does not run gets no guard, so that its Node can be drained. `lacks_pod`: a member with a role has no Pod.
+pub(super) fn read<'a>(cluster: &ClusterId, input: &Input<'a>, lacks_pod: bool) -> Guards<'a> {
     let view = &input.observation.kubernetes;
+    let is_room_needed = lacks_pod && view.refused_pods.values().any(|why| why.contains("exceeded quota"));
     let (mut guards, mut kept) = (Guards::default(), Vec::new());
     for member in view.pods.iter().filter(|pod| pods::is_pool_pod(pod) && pods::is_ready(pod)) {
         let Some(node) = pods::node_name(member).and_then(|name| view.nodes.get(name)) else { continue };
@@ -64,16 +65,19 @@ pub(super) fn read<'a>(cluster: &ClusterId, input: &Input<'a>) -> Guards<'a> {
         let standing = match (found, image) {
             (Some(guard), _) if pods::is_ready(guard) => Standing::Runs(guard),
             _ if is_drained(node) => Standing::Drained,
-            (Some(guard), _) => failure(guard).map_or(Standing::Starts, Standing::Unguarded),
+            (Some(guard), _) => failure(guard).map_or(Standing::Starts(Some(guard)), Standing::Unguarded),
             (None, None) => Standing::Unguarded(
                 "the chart value members.postponeLifecycle keeps the operator's image off the Node"
                     .to_owned(),
             ),
+            (None, Some(_)) if is_room_needed => {
+                Standing::Unguarded("a quota leaves no room for the Pod of another member".to_owned())
+            }
             (None, Some(image)) => {
                 let guard = render(cluster, &name, image, member, node);
                 let refusal = input.memory.refused.get(&guard.target().to_string());
                 guards.creations.push(Action::Create(guard));
-                refusal.map_or(Standing::Starts, |why| {
+                refusal.map_or(Standing::Starts(None), |why| {
                     let why = why.split_once("\" is forbidden: ").map_or(&**why, |(_, why)| why);
                     Standing::Unguarded(format!("the API server refuses it ({why:.200})"))
                 })
@@ -100,7 +104,10 @@ impl Guards<'_> {
         self.members.iter().find_map(|(member, standing)| {
             let node = pods::node_name(member)?;
             match standing {
-                Standing::Runs(_) | Standing::Starts => None,
+                Standing::Runs(_) | Standing::Starts(None) => None,
+                Standing::Starts(Some(guard)) => {
+                    Some(format!("; drains wait until Pod {} runs on Node {node}", guard.name_any()))
+                }
                 Standing::Drained => {
                     Some(format!("; Node {node} is drained, so a drain of another Node waits until you uncordon it"))
                 }

@@ -205,15 +205,12 @@ impl Guard {
         let limits =
             requested.clone().or_else(|| (has_spare && setting(view).is_none()).then_some((None, None)));
         let has_guards = limits.is_some() && !view.daemon_sets.is_empty();
-        let mut guards = if has_guards {
-            drain_guard::read(&cluster, input)
+        let lacks_pod = of_members().filter(|pod| pod.metadata.deletion_timestamp.is_none()).count() < roles;
+        let guards = if has_guards {
+            drain_guard::read(&cluster, input, lacks_pod)
         } else {
             Guards { deletions: drain_guard::delete_all(view).collect(), ..Guards::default() }
         };
-        // Under a quota, a guard could take the place of a member's Pod.
-        if of_members().filter(|pod| pod.metadata.deletion_timestamp.is_none()).count() < roles {
-            guards.creations.clear();
-        }
         let of_serving = || guards.members.iter().filter(|(member, _)| serves(member)).map(|(_, it)| it);
         let unguarded = of_serving().filter(|it| matches!(it, Standing::Unguarded(_))).count();
         let fewest = limits.map(|limits| {

@@ -176,11 +176,30 @@ fn a_quota_that_refuses_what_the_spec_does_not_ask_for_leaves_the_site_ready_and
 }
 
 #[test]
-fn no_guard_takes_the_place_of_a_members_pod() {
+fn while_a_member_is_gone_the_others_get_guards_unless_a_quota_refuses_its_pod() {
     let mut world = settled();
     world.remove(Kind::Pod, &format!("{NAME}-storage-fast-kn-2"));
-    let creates_pod = |it: &Action| matches!(it, Action::Create(object) if object.kind == Kind::Pod);
-    assert!(!due(&world, State::Behind, false).iter().any(creates_pod));
+    let creates_pod = |it: &&Action| matches!(it, Action::Create(object) if object.kind == Kind::Pod);
+    assert_eq!(due(&world, State::Behind, false).iter().filter(creates_pod).count(), 2);
+
+    let mut observation = world.observe();
+    let refusal = "exceeded quota: small, requested: pods=1".to_owned();
+    observation.kubernetes.refused_pods.insert(format!("{NAME}-storage-fast"), refusal);
+    let guard = world.plan_on(&observation).eviction.unwrap();
+    let actions = guard.plan(&observation.kubernetes, State::Behind, false);
+    assert_eq!(actions.iter().filter(creates_pod).count(), 0);
+    assert!(guard.remark().contains("does not wait for the site"), "{}", guard.remark());
+}
+
+#[test]
+fn a_guard_that_is_slow_to_start_is_named() {
+    let mut world = site();
+    let guard = guard_on(&world, "kn-1").unwrap();
+    world.edit(Kind::Pod, &guard, |it| {
+        it["status"]["conditions"] = json!([]);
+        it["status"]["containerStatuses"][0]["state"] = json!({"waiting": {"reason": "ContainerCreating"}});
+    });
+    assert_eq!(remark(&world), format!("; drains wait until Pod {guard} runs on Node kn-1"));
 }
 
 #[test]
