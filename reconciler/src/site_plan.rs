@@ -257,10 +257,11 @@ impl<'a> Planner<'a> {
             && doubt.is_none()
             && !is_resizing
             && !factor_change::owns_layout(&input.observation.kubernetes.cluster);
-        let unsynced = layout::awaits_writeback(roster, input, writeback, self.now).filter(|_| may_assign);
-        let may_assign = may_assign && unsynced.is_none();
-        problems.extend(doubt.into_iter().chain(unsynced));
-        layout::plan(site, roster, input, self.cluster, may_assign, &mut step.actions, problems);
+        problems.extend(doubt);
+        if may_assign {
+            let unsynced = layout::unsynced(roster, writeback, self.now);
+            layout::plan(site, roster, input, self.cluster, &unsynced, &mut step.actions, problems);
+        }
         self.recovery.plan(roster, input, step);
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_crds::ids::NodeId;
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::names::tag;
@@ -106,34 +106,15 @@ pub(crate) fn of_members<'m, 'a>(
     ours
 }
 
-/// N207: why the first layout has to wait. Garage syncs neither its key nor its markers, and does not start without them.
-pub(crate) fn awaits_writeback(
-    members: &Roster<'_>,
-    input: &Input<'_>,
-    writeback: i64,
-    now: Timestamp,
-) -> Option<Problem> {
-    input
-        .observation
-        .garage
-        .core
-        .as_ref()
-        .ok()
-        .filter(|it| !it.layout.roles.values().any(Role::is_storage))?;
+/// N207: the members that may not have their keys and markers on their disks yet, because Garage does not sync those.
+pub(crate) fn unsynced(members: &Roster<'_>, writeback: i64, now: Timestamp) -> BTreeSet<MemberName> {
     // Only the first run of a container counts, so a member that keeps crashing cannot hold back the others.
     let is_new = |member: &&Member<'_>| {
         let age = member.pod.and_then(started_at).map(|at| now.duration_since(at).as_secs());
         member.process.as_ref().is_some_and(|it| it.incarnation.restarts == 0)
             && age.is_some_and(|age| (-writeback..writeback).contains(&age))
     };
-    let new: BTreeSet<_> = members.all.values().filter(is_new).map(|member| member.name.clone()).collect();
-    (!new.is_empty()).then(|| {
-        let message = format!(
-            "{} just started. The first layout waits {writeback} s, so that a power cut cannot erase a new identity",
-            member::list(&new, "has", "have")
-        );
-        Problem::new(PoolsReason::WaitingForMembers, message)
-    })
+    members.all.values().filter(is_new).map(|member| member.name.clone()).collect()
 }
 
 /// Stages and applies what the layout lacks.
@@ -142,12 +123,12 @@ pub(crate) fn plan(
     members: &Roster<'_>,
     input: &Input<'_>,
     cluster: &ClusterView,
-    no_external_operation: bool,
+    unsynced: &BTreeSet<MemberName>,
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
 ) {
     let Ok(core) = &input.observation.garage.core else { return };
-    if members.stopped || !no_external_operation {
+    if members.stopped {
         return;
     }
     let ours = of_members(members, input, core, problems);
@@ -317,6 +298,17 @@ pub(crate) fn plan(
             Vec::new()
         }
     };
+
+    let joins = |id: NodeId| !core.layout.roles.contains_key(&id) && change.iter().any(|it| it.id == id);
+    let joining = ours.iter().filter(|(_, role)| joins(role.id)).map(|(member, _)| member.name.clone());
+    let early: BTreeSet<MemberName> = joining.filter(|name| unsynced.contains(name)).collect();
+    if !early.is_empty() {
+        let message = format!(
+            "{} just started. A new member gets its role after a minute, when a power cut can no longer erase its identity",
+            member::list(&early, "has", "have")
+        );
+        return problems.push(Problem::new(PoolsReason::WaitingForMembers, message));
+    }
 
     let own = ours.iter().map(|(_, change)| change.id).filter(|id| is_up(id));
     let at = own.filter(|id| storage.is_empty() || storage.contains(id)).min().or(core.answering);

@@ -319,11 +319,28 @@ fn the_first_layout_waits_until_new_keys_are_on_the_disks() {
         world.settle();
         assert_eq!(world.versions.len(), versions, "{seconds} s, {restarts} restarts");
         if versions == 0 {
-            shows(&world, PoolsReason::WaitingForMembers, &["fast/kn-1 has just started", "60 s"]);
+            shows(&world, PoolsReason::WaitingForMembers, &["fast/kn-1 has just started", "after a minute"]);
         } else {
             started(&mut world, 5, 0);
             shows(&world, PoolsReason::Converged, &[]);
         }
+    }
+}
+
+#[test]
+fn a_member_that_joins_later_waits_until_its_key_is_on_the_disk() {
+    let mut world = World::new(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    world.disks.get_mut("kn-4").unwrap().mounted = false;
+    world.settle();
+    world.disks.get_mut("kn-4").unwrap().mounted = true;
+    while world.controllers() {}
+    for (seconds, versions) in [(10, 1), (60, 2)] {
+        let at = crate::testing::sim::pools::now() - jiff::SignedDuration::from_secs(seconds);
+        world.edit(Kind::Pod, "site-a-storage-fast-kn-4", |pod| {
+            pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(at);
+        });
+        world.settle();
+        assert_eq!(world.versions.len(), versions, "after {seconds} s");
     }
 }
 
