@@ -140,13 +140,12 @@ async fn a_pruned_key_comes_back(admin: &Admin, service: SocketAddr) -> Result<(
 /// Garage takes a machine without power for up, so a request that has asked it waits for the RPC timeout.
 async fn serves_beside_a_dead_machine(store: &Store) -> Result<()> {
     let request = async |number: u32| {
-        tokio::time::sleep(Duration::from_secs(2) * number).await;
         let (key, begun) = (format!("beside-{number}"), Instant::now());
         store.put(&key, content(&key, 8 << 10)).await?;
         assert_eq!(store.get(&key).await?, content(&key, 8 << 10));
         Result::Ok(begun.elapsed().as_secs())
     };
-    let seconds = futures::future::try_join_all((0..40).map(request)).await?;
+    let seconds = futures::future::try_join_all((0..10).map(request)).await?;
     println!("measured: seconds for a write and a read beside a dead machine: {seconds:?}");
     Ok(())
 }

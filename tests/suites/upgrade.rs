@@ -33,7 +33,7 @@ pub(crate) fn suite() -> Suite {
     Suite::scenario(
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
-            test!(Soak, the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key),
+            test!(Soak, the_last_release_runs_a_site_with_gateways_a_bucket_and_a_key),
             test!(
                 Soak,
                 an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restarts_each_member_once
@@ -54,12 +54,12 @@ async fn world(Admin { bed, site }: &Admin) -> Result<World> {
     Ok(World { bed: bed.clone(), site: site.clone(), members })
 }
 
-async fn the_last_release_runs_a_site_with_a_gateway_a_bucket_and_a_key(bed: Arc<Bed>) -> TestResult {
+async fn the_last_release_runs_a_site_with_gateways_a_bucket_and_a_key(bed: Arc<Bed>) -> TestResult {
     bed.install_last_release().await?;
     let admin = admin(bed);
     admin.site.bring_up(&admin.bed).await?;
-    beside::scale(&admin, 1).await?;
-    gateways::serving(&admin, 1).await?;
+    beside::scale(&admin, 2).await?;
+    gateways::serving(&admin, 2).await?;
     let world = world(&admin).await?;
     world.apply_text(&std::fs::read_to_string(workspace().join("examples/bucket.yaml"))?).await?;
     world.ready(BUCKET, "photos").await?;
@@ -161,7 +161,7 @@ async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restart
     let layout =
         async |world: &World| Result::Ok(world.admin_get("GetClusterLayout").await?["version"].take());
     let (before, version, repairs) = (lasting(&world).await?, layout(&world).await?, site.launches(bed)?);
-    assert_eq!(before.pods.len(), 3, "two members and the gateway: {:?}", before.pods);
+    assert_eq!(before.pods.len(), 4, "two members and the gateways: {:?}", before.pods);
     upgrade(bed).await?;
     bed.wait_until_idle(site, WITHIN).await?;
     world.reconcile(BUCKET, "photos").await?;
@@ -206,7 +206,13 @@ async fn an_upgrade_during_a_disk_replacement_waits_for_its_end_and_then_restart
     );
     world.ready(BUCKET, "photos").await?;
     world.ready(KEY, "photos-app").await?;
-    gateways::serving(&admin, 1).await?;
+    eventually("the gateways have new Pods too", async || {
+        let now = lasting(&world).await?.pods;
+        let is_new = |(name, pod): (&String, _)| now.get(name).is_some_and(|it| it != pod);
+        if before.pods.iter().all(is_new) { Ok(()) } else { Err(format!("{now:?}").into()) }
+    })
+    .await?;
+    gateways::serving(&admin, 2).await?;
 
     clients.finish().await?;
     let report = load.stop().await;
