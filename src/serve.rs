@@ -11,7 +11,7 @@ use holdfast_certs::phase::Policy;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_reconciler::controller_runtime::lease::{Election, Timing};
 use holdfast_reconciler::controllers::cluster::{self, Settings};
-use holdfast_reconciler::controllers::{Context, buckets};
+use holdfast_reconciler::controllers::{Context, buckets, shutdowns};
 use holdfast_reconciler::garage;
 use holdfast_reconciler::site;
 use holdfast_reconciler::site_objects::caches;
@@ -188,6 +188,10 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
         server.run_here(drained.clone()).map_err(|error| format!("webhooks: {error}"))?;
         if drained.is_cancelled() { Ok(()) } else { Err("webhooks: the listener ended".to_owned()) }
     });
+
+    for namespace in namespaces(&args).filter(|_| args.pools_manage) {
+        shutdowns::delay(&client, namespace, args.unsafe_short_waits, &mut watches);
+    }
 
     // The controllers: in the leader only.
     let settings = Settings {

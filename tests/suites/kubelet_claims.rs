@@ -233,6 +233,8 @@ async fn two_nodes_are_drained_and_rebooted_in_a_row_under_writes(_: Arc<Bed>) -
     let scenario = scenario().await?;
     let outages = [("kn-2", reboots::Writes::Continuous), ("kn-3", reboots::Writes::Single)];
     reboots::in_a_row(&scenario.admin, &scenario.nodes, &outages, "15m").await?;
+    let log = scenario.admin.bed.kubectl(&["-n", NAMESPACE, "logs", "deployment/garage-holdfast"]).await?;
+    assert!(log.contains("delaying the exit of Garage"), "{log}");
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

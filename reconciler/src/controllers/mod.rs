@@ -6,6 +6,7 @@ mod admin;
 pub mod buckets;
 pub mod cluster;
 mod context;
+pub mod shutdowns;
 
 pub(crate) use admin::admin_clients;
 pub use context::Context;

@@ -8,7 +8,7 @@ use std::time::Instant;
 use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
-use holdfast_tests::load::Load;
+use holdfast_tests::load::{Load, Report};
 use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::{Suite, TestResult};
@@ -46,7 +46,8 @@ async fn three_nodes_are_drained_and_rebooted_with_the_production_waits(bed: Arc
     admin.site.wait_up_within(&bed, WITHIN).await?;
     for writes in [Writes::Single, Writes::Continuous] {
         let outages: Vec<_> = names[1..].iter().map(|node| (*node, writes)).collect();
-        in_a_row(&admin, &nodes, &outages, "5m").await?;
+        let report = in_a_row(&admin, &nodes, &outages, "5m").await?;
+        assert!(report.failures.is_empty() && report.asked_again == 0, "{report:?}");
     }
     Ok(())
 }
@@ -65,7 +66,7 @@ pub(crate) async fn in_a_row(
     nodes: &Kubelets,
     outages: &[(&str, Writes)],
     timeout: &str,
-) -> TestResult {
+) -> Result<Report> {
     let Admin { bed, site } = admin;
     let service = SocketAddr::new(
         admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?,
@@ -93,6 +94,11 @@ pub(crate) async fn in_a_row(
             load.stop().await;
         }
         nodes.power_off(node).await?;
+        // On an idle site, only the delayed exit tells the other members that this one has left (N208).
+        for member in site.members(bed).await?.iter().filter(|it| it.node != node) {
+            let missing = load.store().get_at(member.s3(), "missing").await.unwrap_err();
+            assert!(missing.to_string().contains("404"), "{missing}");
+        }
         let others = remaining(admin).await?;
         load.stop().await;
         // The load deletes some of its objects, but none of those that follow.
@@ -135,7 +141,7 @@ pub(crate) async fn in_a_row(
     println!("{report:?}");
     assert_eq!(report.wrong, 0);
     load.verify().await?;
-    Ok(())
+    Ok(report)
 }
 
 /// The complete block files on a Node.

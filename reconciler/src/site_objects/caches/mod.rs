@@ -4,6 +4,7 @@
 //! and annotations) and Node heartbeats do not.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -44,7 +45,7 @@ pub(crate) enum Wake {
 /// The reconcile requests from one set of caches.
 pub(crate) type Wakes = mpsc::Receiver<Wake>;
 
-type Tasks = tokio::task::JoinSet<&'static str>;
+pub(crate) type Tasks = tokio::task::JoinSet<&'static str>;
 
 /// The cached part of a GarageCluster. The rest is read live, so an object that this release cannot parse is still
 /// reconciled, and reports the error.
@@ -205,6 +206,27 @@ pub fn index_garage_nodes(client: &Client, namespace: Option<&str>, tasks: &mut 
         garage_node_fingerprint,
     ));
     index
+}
+
+/// Calls `then` once for each Pod of a site that is terminating. It keeps no Pod, so every replica can run it.
+pub(crate) fn on_terminating_pod(
+    client: &Client,
+    namespace: Option<&str>,
+    tasks: &mut Tasks,
+    then: impl Fn(&Pod) + Send + 'static,
+) {
+    let mut seen = HashSet::new();
+    let events = listed(api::<Pod>(client, namespace), label::CLUSTER).inspect_ok(move |event| match event {
+        watcher::Event::Apply(pod) | watcher::Event::InitApply(pod) => {
+            if pod.metadata.deletion_timestamp.is_some() && seen.insert(pod.uid()) {
+                then(pod);
+            }
+        }
+        watcher::Event::Delete(pod) => drop(seen.remove(&pod.uid())),
+        watcher::Event::Init => seen.clear(),
+        watcher::Event::InitDone => {}
+    });
+    tasks.spawn(pump(events, "terminating Pods", mpsc::channel(1).0, |_| None));
 }
 
 #[allow(clippy::unnecessary_wraps)] // As the other faces.
