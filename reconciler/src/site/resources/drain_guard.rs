@@ -61,7 +61,9 @@ pub(super) fn read<'a>(cluster: &ClusterId, input: &Input<'a>, lacks_pod: bool) 
         let Some(node) = pods::node_name(member).and_then(|name| view.nodes.get(name)) else { continue };
         let name = prefix(cluster) + &h16(&member.uid().unwrap_or_default());
         let image = input.settings.own_image.as_deref();
-        let found = view.drain_guards.get(&name).filter(|pod| is_live(pod));
+        // A guard gives its place in a quota to a member, unless its deletion would let a waiting drain pass.
+        let may_stay = !is_room_needed || is_drained(node);
+        let found = view.drain_guards.get(&name).filter(|pod| is_live(pod) && may_stay);
         let standing = match (found, image) {
             (Some(guard), _) if pods::is_ready(guard) => Standing::Runs(guard),
             _ if is_drained(node) => Standing::Drained,

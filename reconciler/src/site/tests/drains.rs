@@ -192,6 +192,24 @@ fn while_a_member_is_gone_the_others_get_guards_unless_a_quota_refuses_its_pod()
 }
 
 #[test]
+fn guards_make_room_for_a_member_that_a_quota_refuses_unless_a_drain_waits_for_them() {
+    let mut world = site();
+    world.remove(Kind::Pod, &format!("{NAME}-storage-fast-kn-2"));
+    cordon(&mut world, "kn-3", json!({"unschedulable": true}));
+    let mut observation = world.observe();
+    let refusal = "exceeded quota: small, requested: pods=1".to_owned();
+    observation.kubernetes.refused_pods.insert(format!("{NAME}-storage-fast"), refusal);
+    let guard = world.plan_on(&observation).eviction.unwrap();
+    let (on_first, on_cordoned) = (guard_on(&world, "kn-1").unwrap(), guard_on(&world, "kn-3").unwrap());
+    for action in guard.plan(&observation.kubernetes, State::Behind, false) {
+        world.perform(&action);
+    }
+    let is_live =
+        |name| world.get(Kind::Pod, name).is_some_and(|it| it["metadata"]["deletionTimestamp"].is_null());
+    assert_eq!((is_live(&on_first), is_live(&on_cordoned)), (false, true));
+}
+
+#[test]
 fn a_guard_that_is_slow_to_start_is_named() {
     let mut world = site();
     let guard = guard_on(&world, "kn-1").unwrap();
