@@ -43,6 +43,10 @@ pub fn delay(client: &Client, namespace: Option<&str>, short_waits: bool, tasks:
 /// The Admin API of a terminating Pod whose Garage still runs, and for how long a request may stay open there.
 fn to_delay(pod: &Pod, longest: Duration, now: Timestamp) -> Option<(SocketAddr, Duration)> {
     started_at(pod)?;
+    // No member shares the network of its Node, where the port could belong to any program.
+    if pod.spec.as_ref()?.host_network == Some(true) {
+        return None;
+    }
     let left = pod.metadata.deletion_timestamp.as_ref()?.0.duration_since(now) - FOR_GARAGE;
     let address = pod.status.as_ref()?.pod_ip.as_deref()?.parse().ok()?;
     Some((
@@ -66,9 +70,13 @@ mod tests {
     use super::*;
 
     fn delayed(killed_at: Option<&str>, state: &Value) -> Option<(String, u64)> {
+        delayed_on(false, killed_at, state)
+    }
+
+    fn delayed_on(host_network: bool, killed_at: Option<&str>, state: &Value) -> Option<(String, u64)> {
         let pod = json!({
             "metadata": {"deletionTimestamp": killed_at},
-            "spec": {"containers": [{"name": "garage", "ports": [{"name": "admin", "containerPort": 4903}]}]},
+            "spec": {"hostNetwork": host_network, "containers": [{"name": "garage", "ports": [{"name": "admin", "containerPort": 4903}]}]},
             "status": {"podIP": "fd00::7", "containerStatuses": [
                 {"name": "garage", "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state}]},
         });
@@ -85,6 +93,7 @@ mod tests {
         assert_eq!(delayed(Some("2026-01-01T01:00:12Z"), &runs), for_seconds(7));
         assert_eq!(delayed(Some("2026-01-01T01:00:04Z"), &runs), None);
         assert_eq!(delayed(None, &runs), None);
+        assert_eq!(delayed_on(true, Some("2026-01-01T01:00:30Z"), &runs), None);
         assert_eq!(delayed(Some("2026-01-01T01:00:30Z"), &json!({"terminated": {"exitCode": 0}})), None);
     }
 }
