@@ -800,7 +800,7 @@ reasons! {
         AwaitingWriter,
         /// False: another site's operator has stopped reporting.
         SiteSilent,
-        /// False: there is no layout yet.
+        /// False: there is no layout yet, or a new member has just started.
         WaitingForLayout,
         /// Unknown: the reports of the other sites could not be read.
         NotObserved,

@@ -771,8 +771,8 @@ table! {
             "Another site has not reported for 15 minutes. No site gets the turn without its vote."
             "Start that site's operator, or end its suspension. If the site is gone, set skip-site as the message says.";
         WaitingForLayout False Waiting
-            "The federation has no layout yet."
-            "See NodeLocalPoolsReady on the Writer.";
+            "The federation has no layout yet, or a new member of this site has run for less than a minute."
+            "If it lasts, see NodeLocalPoolsReady on the Writer.";
         NotObserved Unknown Waiting
             "The reports of the other sites could not be read from Garage."
             "Check the Garage Pods and their connections to the other sites.";

@@ -19,7 +19,7 @@ use super::survey::Survey;
 use crate::act::{Action, Kind};
 use crate::backend;
 use crate::observe::{Core, KubernetesView, Observation, Role, StagedChange, evaluate};
-use crate::site::{self, updates::adoption};
+use crate::site::{self, runtime::layout, updates::adoption};
 
 pub(super) const DEFAULT_PORT: i32 = 3901;
 
@@ -235,6 +235,7 @@ pub(super) fn zones(input: &site::Input<'_>, now: Time) -> Option<BTreeSet<Strin
 pub(super) fn for_writer(
     survey: &Survey,
     input: &site::Input<'_>,
+    writeback: i64,
     now: Time,
     findings: &mut Findings,
 ) -> Option<Value> {
@@ -261,16 +262,23 @@ pub(super) fn for_writer(
                 .advertised_address
                 .clone()
                 .or_else(|| Some(member.process.as_ref()?.rpc.to_string()))?;
-            let (name, zone) = (member.name.to_string(), &survey.record.own.zone);
-            let object = object(&cluster, &object_name(zone, &name), id, role, &address);
-            (!is_current).then_some((current.is_none(), name, object))
+            let name = object_name(&survey.record.own.zone, &member.name.to_string());
+            let object = object(&cluster, &name, id, role, &address);
+            (!is_current).then(|| (current.is_none(), member.name.clone(), object))
         };
-        members.filter_map(describe).collect::<Vec<_>>()
+        let unsynced = layout::unsynced(site.members, writeback, now.timestamp());
+        (members.filter_map(describe).collect::<Vec<_>>(), unsynced)
     });
     // `NodeLocalPoolsReady` says why the members cannot be read.
-    let members = members.ok().filter(|members| !members.is_empty())?;
+    let (members, mut early) = members.ok().filter(|(members, _)| !members.is_empty())?;
+    // N207. The whole List waits, because a script applies the first one that it sees.
+    early.retain(|name| members.iter().any(|(is_new, it, _)| *is_new && it == name));
+    if !early.is_empty() {
+        findings.problem(Reason::WaitingForLayout, layout::just_started(&early));
+        return None;
+    }
     let list = json!({"apiVersion": "v1", "kind": "List", "items": members.iter().map(|(.., it)| it).collect::<Vec<_>>()});
-    let names: Vec<&str> = members.iter().take(super::NAMED).map(|(_, name, _)| name.as_str()).collect();
+    let names: Vec<String> = members.iter().take(super::NAMED).map(|(_, name, _)| name.to_string()).collect();
     let name = if writer.is_some() { "" } else { ", with the name of its GarageCluster in clusterRef" };
     let how = format!("apply status.federation.forWriter in the namespace of the Writer{name}");
     if members.iter().any(|(is_new, ..)| *is_new) {

@@ -146,7 +146,7 @@ pub(crate) fn step(input: &Input<'_>, now: Time) -> Decision {
         connect::Connector { observation, survey, probes, attempts, endpoints, factor }.plan(&mut findings);
     let actions = external::follow(survey, observation, now, &mut findings);
     record.own.zones = external::zones(input.site, now).unwrap_or(record.own.zones);
-    record.for_writer = external::for_writer(survey, input.site, now, &mut findings);
+    record.for_writer = external::for_writer(survey, input.site, input.timings.writeback, now, &mut findings);
     if let Some(changes) = input.gateway_roles {
         let describe = |it: &StagedChange| (it.id, it.role.clone().map(|role| (role.zone, role.tags)));
         record.own.gateway_roles = changes.iter().map(describe).collect();

@@ -597,6 +597,27 @@ fn the_disk_replacement_of_another_site_starts_a_proof_unless_there_is_a_recent_
 }
 
 #[rstest]
+#[case::just_started(10, Reason::WaitingForLayout, false)]
+#[case::after_a_minute(60, Reason::AwaitingWriter, true)]
+fn a_follower_asks_for_the_role_of_a_new_member_once_its_key_is_on_the_disk(
+    #[case] seconds: i64,
+    #[case] reason: Reason,
+    #[case] asks: bool,
+) {
+    let mut case = Case::new();
+    case.edit(&json!({"spec": {"layoutManagement": {"siteRole": "Follower"}}}));
+    case.world.layout.roles.remove(&id(0x33));
+    let west = &mut case.others[0];
+    (west.role, west.layout_digest) = (Some(SiteRole::Writer), reports::digest(&case.world.layout));
+    case.world.edit(Kind::Pod, "site-a-storage-2-0", |pod| {
+        let at = now() - jiff::SignedDuration::from_secs(seconds);
+        pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(at);
+    });
+    let Decision { ready, record, .. } = case.step();
+    assert_eq!((ready.reason, record.for_writer.is_some()), (reason, asks), "{}", ready.message);
+}
+
+#[rstest]
 #[case::only_in_the_object(json!([]), true)]
 #[case::fixed(json!(["rpc-address:north.example:3901"]), false)]
 fn a_role_without_an_address_gets_one_only_if_the_member_has_a_fixed_one(

@@ -117,6 +117,14 @@ pub(crate) fn unsynced(members: &Roster<'_>, writeback: i64, now: Timestamp) -> 
     members.all.values().filter(is_new).map(|member| member.name.clone()).collect()
 }
 
+/// Why members that are [`unsynced`] have no role yet.
+pub(crate) fn just_started(members: &BTreeSet<MemberName>) -> String {
+    format!(
+        "{} just started. A new member gets its role after a minute, when a power cut can no longer erase its identity",
+        member::list(members, "has", "have")
+    )
+}
+
 /// Stages and applies what the layout lacks.
 pub(crate) fn plan(
     site: &Site,
@@ -217,7 +225,11 @@ pub(crate) fn plan(
     if members.conflict {
         return;
     }
-    let is_up = |id: &NodeId| core.nodes.get(id).is_some_and(|node| node.is_up);
+    // Garage counts a machine without power as up for over a minute.
+    let is_up = |id: &NodeId| {
+        core.nodes.get(id).is_some_and(|node| node.is_up)
+            && evaluate::is_heard(&input.observation.garage, core, *id, evaluate::SILENT_AFTER)
+    };
     let storage: BTreeSet<&NodeId> =
         core.layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| id).collect();
 
@@ -248,16 +260,12 @@ pub(crate) fn plan(
             problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, why));
             return;
         }
-        // The condition names it, with what to do. Garage counts a machine without power as up for over a minute, and one
-        // more version with it in it would never settle.
+        // The condition names it, with what to do. One more version with it in it would never settle.
         if members.lost {
             return;
         }
-        let garage = &input.observation.garage;
-        let is_there =
-            |id: &NodeId| is_up(id) && evaluate::is_heard(garage, core, *id, evaluate::SILENT_AFTER);
         // Gateways too: no version settles without them.
-        if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_there(id)) {
+        if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_up(id)) {
             let is_remote = site.is_federated && members.all.values().all(|it| it.recorded != Some(*down));
             let (what, way_out) = if role.is_storage() && is_remote {
                 ("storage node", "it is no member of this site, so see FederationReady".to_owned())
@@ -303,11 +311,7 @@ pub(crate) fn plan(
     let joining = ours.iter().filter(|(_, role)| joins(role.id)).map(|(member, _)| member.name.clone());
     let early: BTreeSet<MemberName> = joining.filter(|name| unsynced.contains(name)).collect();
     if !early.is_empty() {
-        let message = format!(
-            "{} just started. A new member gets its role after a minute, when a power cut can no longer erase its identity",
-            member::list(&early, "has", "have")
-        );
-        return problems.push(Problem::new(PoolsReason::WaitingForMembers, message));
+        return problems.push(Problem::new(PoolsReason::WaitingForMembers, just_started(&early)));
     }
 
     let own = ours.iter().map(|(_, change)| change.id).filter(|id| is_up(id));

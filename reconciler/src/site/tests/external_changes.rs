@@ -197,6 +197,11 @@ fn a_new_member_gets_no_role_beside_that_of_a_machine_that_died_a_moment_ago() {
         core.nodes.get_mut(&id(0x33)).unwrap().last_seen_secs_ago = Some(25);
     });
     assert_eq!(silent, 0, "nobody has heard of kn-3 for 25 s");
+    let new_one_silent = layout_writes(&world, |observation| {
+        let core = observation.garage.core.as_mut().unwrap();
+        core.nodes.get_mut(&id(0x44)).unwrap().last_seen_secs_ago = Some(25);
+    });
+    assert_eq!(new_one_silent, 0, "the new member may have lost power before its key was on the disk");
     let without_node = layout_writes(&world, |observation| {
         let mut nodes = (*observation.kubernetes.nodes).clone();
         nodes.remove("kn-3");
