@@ -150,13 +150,18 @@ pub(crate) async fn a_report_has_the_site_and_its_logs_and_no_secret(bed: Arc<Be
     Ok(())
 }
 
+/// The object whose only block is deleted on every member.
+pub(super) const LOST_KEY: &str = "it's $(lost) & gone";
+
 pub(crate) async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<Bed>) -> TestResult {
-    const KEY: &str = "it's $(lost) & gone";
     let scenario = scenario().await?;
     let admin = &scenario.admin;
     eventually("every member answers", async || admin.run("missing-blocks", 0).await).await?;
     let store = scenario.load.store();
-    eventually("the object is stored", async || Ok(store.put(KEY, content(KEY, 300 << 10)).await?)).await?;
+    eventually("the object is stored", async || {
+        Ok(store.put(LOST_KEY, content(LOST_KEY, 300 << 10)).await?)
+    })
+    .await?;
     // Garage restores the block if it checks it between two of the deletions, so each attempt deletes it again.
     let text = eventually("every member reports the block", async || {
         let mut deleted = String::new();
@@ -172,7 +177,7 @@ pub(crate) async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<
         if text.contains("1 block is missing on every node") { Ok(text) } else { Err(text.into()) }
     })
     .await?;
-    assert!(text.contains(&format!("object \"{KEY}\" in bucket plain")), "{text}");
+    assert!(text.contains(&format!("object \"{LOST_KEY}\" in bucket plain")), "{text}");
     assert!(text.contains(&format!("{} (", admin.member_on("kn-2").await?)), "{text}");
     *SCENARIO.lock().await = Some(scenario);
     Ok(())

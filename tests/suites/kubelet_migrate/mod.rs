@@ -355,7 +355,7 @@ async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResu
     Ok(())
 }
 
-/// Until now, the rollout has waited for the Node that lacks the operator's image.
+/// Until now, the rollout has waited for the Node that lacks the operator's image, for `OnDelete` and for a lost block.
 async fn a_migrated_site_gets_the_defaults_in_one_rollout(bed: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
     let admin = &scenario.admin;
@@ -363,6 +363,8 @@ async fn a_migrated_site_gets_the_defaults_in_one_rollout(bed: Arc<Bed>) -> Test
         clients(admin, admin.site.store(&admin.site.members(&bed).await?, "rollout").await?).await?;
     load.run(PACE);
     scenario.nodes.restore_images("kn-3").await?;
+    scenario.load.store().delete(diagnose::LOST_KEY).await?;
+    admin.edit(json!({"updateStrategy": null})).await?;
     admin.site.wait_reason(&bed, "StorageRolloutReady", "Converged", crate::steps::WITHIN).await?;
     let report = load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
