@@ -55,7 +55,7 @@ spec:
         {{- if not $kind }}
         'To replace a disk, run kubectl holdfast replace-disk. ' +
         {{- end }}
-        'To tear the site down and erase its data, run this and try again: ' +
+        'To tear the site down, which can erase its data, run this, wait a few seconds and try again: ' +
         '`kubectl label -n ' + request.namespace + ' garagecluster ' + {{ $site }} + ' {{ $label }}=false --overwrite`. ' +
         {{- if $kind }}
         'If the GarageCluster is gone or the operator is down, run: `kubectl label -n ' + request.namespace +
