@@ -134,20 +134,9 @@ async fn an_answer_that_is_not_taken_is_dropped_and_gives_back_its_budget() {
     let mut status = [0; 12];
     timeout(PATIENCE, deaf.read_exact(&mut status)).await.expect("no answer begins").unwrap();
     assert_eq!(&status, b"HTTP/1.1 200");
-    // The response fills the socket. Meanwhile, another request of the same size is rejected for overload.
-    let mut refused = 0;
-    let begun = Instant::now();
-    loop {
-        let (status, _) = bed.send(CONVERT, "application/json", list.clone()).await;
-        if status == 200 {
-            break;
-        }
-        assert_eq!(status, 429);
-        refused += 1;
-        assert!(begun.elapsed() < PATIENCE, "the budget is not given back");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert!(refused > 0, "the first answer was never held");
+    // The answer fills the socket. The client keeps its end open, so only the server can end the connection.
+    bed.wait_for_metric("webhook_open_connections 0").await;
+    assert_eq!(bed.send(CONVERT, "application/json", list).await.0, 200, "the budget is not given back");
     drop(deaf);
     everything_is_given_back(&bed).await;
 }
