@@ -45,11 +45,7 @@ keep() { # keep FILE: moves it among the blobs; sets digest and size
 
 # --- the libraries, at the paths where the loader looks for them; users, name services, authorities
 base=$work/base
-for program in "${programs[@]}"; do
-  linked=$(ldd "$binaries/$program")
-  if grep -q 'not found' <<<"$linked"; then echo "image: $program lacks libraries: $linked" >&2; exit 1; fi
-  grep -oE '/[^ ]+ \(0x' <<<"$linked" | sed 's/ .*//'
-done | sort -u | while read -r library; do install -D -m 755 "$library" "$base$library"; done
+"$here/image/libraries.sh" "$base" "${programs[@]/#/"$binaries/"}"
 mkdir -p "$base/etc"
 printf 'root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/nonexistent:/sbin/nologin\n' >"$base/etc/passwd"
 printf 'root:x:0:\nnonroot:x:65532:\n' >"$base/etc/group"
