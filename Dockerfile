@@ -2,7 +2,7 @@
 # an image with the same configuration, without a container engine (image/archive.sh); a test compares the two.
 
 # One Debian for both stages: a binary runs on the glibc that it was linked with, or a newer one.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 # The list of dependencies goes into the binaries, where scanners and the SBOM find it.
 RUN cargo install cargo-auditable --version 0.7.7 --locked

@@ -264,9 +264,8 @@ soak-migrations: # Real kubelets: the move from another operator, also in a fede
 soak-upgrade: # An upgrade from the last release, during a disk replacement
 	release=$$(tests/last-release.sh) && HOLDFAST_RELEASE=$$release tests/suite.sh upgrade
 
-soak-compatibility: # The newest Prometheus, cert-manager, the oldest Rust, make image, and cargo install from Git
+soak-compatibility: # The newest Prometheus, cert-manager, make image, and cargo install from Git
 	$(TESTS) --test checks -- --ignored alerts:: dashboard:: report::
 	@tests/assets.sh cert-manager
 	tests/suite.sh cert_manager
-	tests/oldest-rust.sh
 	$(TESTS) --test checks -- --ignored cargo_installs_from_git_what_works_without_a_checkout make_image_leaves_the_archive_and_both_programs

@@ -13,11 +13,14 @@ mod traces;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+// It has no code, so Cargo would report it as unused.
+#[cfg(test)]
+use holdfast_features as _;
 use holdfast_reconciler::operations::proof::Timings;
 
 fn main() -> ExitCode {
     // One crypto provider in the process, before anything can ask for one: with two, rustls panics.
-    if rustls::crypto::ring::default_provider().install_default().is_err() {
+    if holdfast_reconciler::garage::crypto_provider().install_default().is_err() {
         eprintln!("garage-holdfast: another TLS provider was installed first; this is a bug in this build");
         return ExitCode::FAILURE;
     }

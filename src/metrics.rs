@@ -155,7 +155,7 @@ mod tests {
             (None, false),
         ] {
             let mut scrape = connect(1, address).await;
-            let accept = accept.map(|accept| format!("Accept: {accept}\r\n")).unwrap_or_default();
+            let accept = accept.map_or_default(|accept| format!("Accept: {accept}\r\n"));
             let request = format!("GET /metrics HTTP/1.1\r\nHost: x\r\n{accept}\r\n");
             scrape.write_all(request.as_bytes()).await.unwrap();
             let answer = read(&mut scrape).await;

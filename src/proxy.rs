@@ -1,7 +1,7 @@
 //! Connects to the API server as kubectl does: through the kubeconfig's proxy, or else through the environment's unless `NO_PROXY`
 //! lists the API server.
 //!
-//! kube's proxy features are not used, because they compare `NO_PROXY` with the proxy instead of the destination.
+//! kube's proxy features are not used, because they also apply `NO_PROXY` to the kubeconfig's proxy, which kubectl does not.
 
 use std::sync::Arc;
 
@@ -51,7 +51,9 @@ pub(crate) fn client(mut config: Config) -> Result<Client, String> {
             )
         }
         Some("https") => {
-            let tls = HttpsConnectorBuilder::new().with_native_roots().map_err(|error| in_words(&error))?;
+            let tls = HttpsConnectorBuilder::new()
+                .with_provider_and_native_roots(holdfast_reconciler::garage::crypto_provider())
+                .map_err(|error| in_words(&error))?;
             through(&config, tunnel(&proxy, tls.https_only().enable_http1().wrap_connector(connector)))
         }
         Some("http") => through(&config, tunnel(&proxy, connector)),
@@ -134,12 +136,12 @@ fn chosen(config: &Config, environment: impl Fn(&str) -> Option<String>) -> Opti
         named(["HTTPS_PROXY", "https_proxy"]).is_some_and(|value| value.parse().ok().as_ref() == Some(proxy));
     let matcher = Matcher::builder().all(proxy.to_string());
     if !of_environment {
-        return matcher.build().intercept(&config.cluster_url);
+        return matcher.build_lossy().intercept(&config.cluster_url);
     }
     // As in Go, a proxy from the environment is never used for localhost.
     let host = config.cluster_url.host()?.trim_matches(['[', ']']);
     let is_here = host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    let matcher = matcher.no(named(["NO_PROXY", "no_proxy"]).unwrap_or_default()).build();
+    let matcher = matcher.no(named(["NO_PROXY", "no_proxy"]).unwrap_or_default()).build_lossy();
     if is_here { None } else { matcher.intercept(&config.cluster_url) }
 }
 

@@ -378,7 +378,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_list_that_is_never_answered_ends() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = holdfast_reconciler::garage::crypto_provider().install_default();
         // It takes the connection and the request.
         let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", silent.local_addr().unwrap()).parse().unwrap();
@@ -448,7 +448,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_metric_that_alerts_dashboard_and_docs_name_exists() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = holdfast_reconciler::garage::crypto_provider().install_default();
         let names = names();
         assert!(
             names.contains("garage_holdfast_leader") && names.contains("garage_holdfast_passes_total"),
@@ -485,7 +485,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_metric_is_described_in_the_docs() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = holdfast_reconciler::garage::crypto_provider().install_default();
         let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/src/metrics.md"))
             .unwrap();
         for name in names() {

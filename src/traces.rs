@@ -151,12 +151,14 @@ fn connector(secure: bool) -> Result<HttpsConnector<HttpConnector>, String> {
     let builder = HttpsConnectorBuilder::new();
     let builder = if secure {
         builder
-            .with_native_roots()
+            .with_provider_and_native_roots(holdfast_reconciler::garage::crypto_provider())
             .map_err(|error| format!("no CA to trust: {error}; set SSL_CERT_FILE to a CA bundle"))?
     } else {
-        builder.with_tls_config(
-            ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth(),
-        )
+        let config =
+            ClientConfig::builder_with_provider(holdfast_reconciler::garage::crypto_provider().into())
+                .with_safe_default_protocol_versions()
+                .map_err(|error| error.to_string())?;
+        builder.with_tls_config(config.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
     };
     Ok(builder.https_or_http().enable_http1().build())
 }

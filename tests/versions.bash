@@ -9,7 +9,7 @@ oldest_garage=2.0.0
 prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
 cert_manager_version=1.21.3 # of the module in tests/cert-manager
 # Compiled for `make ci` too.
-flux_version=0.78.0 # of fluxcd/pkg/ssa in the module in tests/flux
+flux_version=0.87.0 # of fluxcd/pkg/ssa in the module in tests/flux
 
 # The suite on real kubelets runs the oldest release that the chart accepts.
 oldest_supported_kubernetes=1.30.3
@@ -21,5 +21,5 @@ conda_kubernetes=1.34.3
 conda_etcd=3.4.16
 conda_helm=4.2.0
 conda_garage=2.2.0
-conda_go=1.26
+conda_go=1.27
 conda_rclone=1.73.3 # of the image in examples/off-site-copy.yaml

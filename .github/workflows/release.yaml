@@ -38,15 +38,15 @@ jobs:
       matrix:
         include:
           # The Debian of the image, so that the programs run with glibc 2.36 and newer.
-          - { platform: linux-amd64, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
-          - { platform: linux-arm64, runner: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
+          - { platform: linux-amd64, runner: ubuntu-24.04, container: "rust:1.100-bookworm" }
+          - { platform: linux-arm64, runner: ubuntu-24.04-arm, container: "rust:1.100-bookworm" }
           - { platform: darwin-amd64, runner: macos-15-intel, container: "" }
           - { platform: darwin-arm64, runner: macos-15, container: "" }
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}
     timeout-minutes: 60
     env:
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
       RUSTFLAGS: --cfg holdfast_release
     steps:
       - uses: actions/checkout@v5

@@ -22,7 +22,7 @@ pub(crate) fn proposals(words: &[String]) -> String {
         }
     }
     let proposal = |name: String, about: Option<&StyledStr>| {
-        let about = about.map(ToString::to_string).unwrap_or_default();
+        let about = about.map_or_default(ToString::to_string);
         format!("{name}\t{}", about.lines().next().unwrap_or_default())
     };
     // After a flag with enumerated values, propose those.

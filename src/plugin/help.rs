@@ -29,7 +29,7 @@ pub(crate) fn command() -> clap::Command {
     for (heading, names) in GROUPS {
         let _ = writeln!(text, "\n{header}{heading}:{header:#}");
         for command in names.iter().filter_map(|name| built.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             let _ = write!(text, "  {literal}{:width$}{literal:#}  {about}", command.get_name());
             text.extend(command.get_visible_aliases().map(|alias| format!(" [alias: {alias}]")));
             text.push('\n');

@@ -97,7 +97,7 @@ impl From<site_requests::Error> for Failure {
 }
 
 fn main() -> ExitCode {
-    if rustls::crypto::ring::default_provider().install_default().is_err() {
+    if holdfast_reconciler::garage::crypto_provider().install_default().is_err() {
         return end(Err(Failure::error(
             "another TLS provider was installed first; this is a bug in this build",
         )));

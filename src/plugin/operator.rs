@@ -167,7 +167,7 @@ impl Renewals {
             },
         });
         if asked.saturating_sub(seen.unchanged_since) >= SILENT {
-            let since = renew_time.map(|time| format!(" since {time:.0}")).unwrap_or_default();
+            let since = renew_time.map_or_default(|time| format!(" since {time:.0}"));
             return stopped(&format!("has not been renewed{since}"));
         }
         // Both times are of the leader's clock. This process's own covers a leader whose clock was set back.

@@ -231,7 +231,7 @@ pub(crate) fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
             &members,
             is_silent(&status.conditions),
         ),
-        gateways: status.gateways.map(|it| it.nodes).unwrap_or_default(),
+        gateways: status.gateways.map_or_default(|it| it.nodes),
         snapshots,
         buckets: None,
         disks,

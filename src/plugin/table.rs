@@ -166,8 +166,7 @@ pub(crate) fn details(r: &Report, style: Style, now: Timestamp) -> String {
         .iter()
         .filter(|it| it.parent.is_none() && it.kind != holdfast_crds::operations::operation::Kind::Proof)
     {
-        let progress =
-            it.progress_at.map(|at| format!("  last progress {} ago", ago(at))).unwrap_or_default();
+        let progress = it.progress_at.map_or_default(|at| format!("  last progress {} ago", ago(at)));
         let _ = writeln!(out, "open     {}: {:?}, {}{progress}", it.kind.word(), it.stage, it.what);
     }
     for p in &r.pending {

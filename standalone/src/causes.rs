@@ -117,7 +117,7 @@ pub(crate) fn closed_page(access: &Access) -> String {
         None => "no metrics token was given".to_owned(),
         Some(Err(why)) => format!("the metrics token cannot be read: {why}"),
         Some(Ok(origin)) => {
-            let fault = fault(origin).map(|fault| format!(" ({fault})")).unwrap_or_default();
+            let fault = fault(origin).map_or_default(|fault| format!(" ({fault})"));
             format!("it refused the metrics token from {}{fault}", origin.from)
         }
     };

@@ -162,6 +162,7 @@ fn candidates(access: &Access, observation: &Observation, core: &Core, id: NodeI
 }
 
 /// The first candidate at which `id` answers, or the most telling failure.
+#[expect(clippy::result_large_err, reason = "both variants hold an address")]
 async fn search(
     http: &Http,
     access: &Access,

@@ -151,7 +151,7 @@ pub(crate) fn place(
     let folder = folder.ok_or_else(|| {
         Failure::usage("neither HOME nor XDG_STATE_HOME is set: choose a state file with --state FILE")
     })?;
-    let first = storage.iter().min().map(NodeId::short).unwrap_or_default();
+    let first = storage.iter().min().map_or_default(NodeId::short);
     let own = folder.join(format!("{first}.json"));
     Ok(if own.exists() { own } else { earlier(&folder, storage).unwrap_or(own) })
 }
@@ -199,7 +199,7 @@ impl Store {
             Err(TryLockError::WouldBlock) => {
                 let mut who = String::new();
                 let _ = (&lock).take(20).read_to_string(&mut who);
-                let who = who.trim().parse::<u32>().map(|id| format!(" (process {id})")).unwrap_or_default();
+                let who = who.trim().parse::<u32>().map_or_default(|id| format!(" (process {id})"));
                 return Err(Failure::with(
                     code::ACT,
                     format!(

@@ -224,7 +224,7 @@ fn evaluate_proof(
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     if phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial) {
         let last_state =
-            record.said.map(|stored| format!("{}: {}", stored.reason, stored.message)).unwrap_or_default();
+            record.said.map_or_default(|stored| format!("{}: {}", stored.reason, stored.message));
         let resume = "a proof is not finished: run `garage-holdfast verify` to resume it";
         return not(format!(
             "{}. Last state: {last_state}",
@@ -358,7 +358,7 @@ pub(crate) fn checks(
     let found = seen.facts(None, |facts| {
         let of = |id: &NodeId| {
             let line = |fault: Fault| {
-                let next = next_step(seen, *id, fault).map(|next| format!(": {next}")).unwrap_or_default();
+                let next = next_step(seen, *id, fault).map_or_default(|next| format!(": {next}"));
                 (fault, format!("node {} {}{next}", call(*id), fault.with_evidence(facts, *id)))
             };
             faults::all(facts, *id).into_iter().map(line).collect::<Vec<_>>()
@@ -409,7 +409,7 @@ pub(crate) fn checks(
     let mut lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
     lacking.extend(missing_blocks::lost(observation));
     check("blocks", "no storage node reports a missing block", lacking);
-    let behind = catching_up.map(|_| backlog::behind(observation, core, None)).unwrap_or_default();
+    let behind = catching_up.map_or_default(|_| backlog::behind(observation, core, None));
     let line = |(id, sign)| Some(format!("node {} {sign}: {}", call(id), catching_up?));
     let lines = behind.clone().into_iter().filter_map(line).collect();
     check("caught_up", "no storage node is being refilled or has missed writes", lines);

@@ -66,7 +66,7 @@ impl Outcome {
         let named = |node: &'_ Node| Some((node.member.clone()?, *self.fetched_blocks.get(&node.node_id?)?));
         let fetched: Vec<(String, u64)> = self.nodes.iter().filter_map(named).collect();
         let repaired = progress::repaired(fetched.iter().map(|(name, blocks)| (name.as_str(), *blocks)));
-        let content = self.content.as_ref().map(Content::line).unwrap_or_default();
+        let content = self.content.as_ref().map_or_default(Content::line);
         format!("{}: {}\n{content}{repaired}\n", self.reason, self.message)
     }
 }

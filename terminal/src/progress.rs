@@ -115,7 +115,7 @@ impl Progress {
                 continue;
             }
             let (mut synced, mut history) =
-                before.remove(&sample.id).map(|track| (track.synced, track.left)).unwrap_or_default();
+                before.remove(&sample.id).map_or_default(|track| (track.synced, track.left));
             match history.back() {
                 Some(&(then, _)) if then >= at => drop(history.pop_back()),
                 Some(&(_, then)) if left > then + then / 10 => (synced, history) = (false, VecDeque::new()),

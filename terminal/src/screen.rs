@@ -78,7 +78,7 @@ pub fn picture(
     if live {
         if let Some((phase, started_at)) = phase {
             let since = started_at.map(|t| span(now.as_second() - t.as_second()));
-            let _ = writeln!(text, "{phase:?}{}", since.map(|s| format!(" for {s}")).unwrap_or_default());
+            let _ = writeln!(text, "{phase:?}{}", since.map_or_default(|s| format!(" for {s}")));
         }
         text.push_str(&node_table(nodes, style, now));
         return text;

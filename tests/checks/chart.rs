@@ -668,7 +668,7 @@ fn both_names_work_with_the_reused_values_of_a_release_without_members() {
 fn an_empty_pools_section_needs_an_explicit_members_manage() {
     let Some(defaults) = template(&[]).unwrap() else { return };
     assert!(helm(&["pools=null"]).unwrap().unwrap_err().contains("set members.manage"));
-    assert!(template(&["pools=null", "members.manage=true"]).unwrap().unwrap() == defaults);
+    assert_eq!(template(&["pools=null", "members.manage=true"]).unwrap().unwrap(), defaults);
 }
 
 #[test]

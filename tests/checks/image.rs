@@ -66,9 +66,7 @@ fn json(text: &[u8]) -> Value {
 }
 
 fn digest(file: &Path) -> String {
-    let mut hash = Sha256::new();
-    std::io::copy(&mut File::open(file).unwrap(), &mut hash).unwrap();
-    format!("sha256:{}", hex::encode(hash.finalize()))
+    format!("sha256:{}", hex::encode(Sha256::digest(std::fs::read(file).unwrap())))
 }
 
 /// The blob of a descriptor, checked against its digest and size.

@@ -2,7 +2,7 @@
 // one `go build` makes the binaries from their own modules (see tests/assets.sh).
 module garage-holdfast/tests/controlplane
 
-go 1.26.0
+go 1.27.0
 
 godebug default=go1.26
 

@@ -2,7 +2,7 @@
 // `tool` lines, so that `go build` makes the binaries from their own module (see tests/assets.sh).
 module garage-holdfast/tests/prometheus
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/prometheus/prometheus/cmd/prometheus

@@ -48,7 +48,7 @@ async fn call(
         .uri(path)
         .header("content-type", content_type)
         .header("accept", "application/json")
-        .body(Body::from(body.map(|b| b.to_string().into_bytes()).unwrap_or_default()))
+        .body(Body::from(body.map_or_default(|b| b.to_string().into_bytes())))
         .map_err(|e| Error::other(format!("{}: {e}", doing())))?;
     let response = client.send(request).await.doing(doing)?;
     let status = response.status().as_u16();

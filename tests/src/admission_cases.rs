@@ -127,7 +127,7 @@ pub fn load() -> Result<Vec<Case>, CaseError> {
         let path = entry.map_err(fail)?.path();
         if path.extension().is_some_and(|e| e == "yaml") {
             let mut case: Case = read(&path)?;
-            case.name = path.file_stem().map(|s| s.to_string_lossy().into_owned()).unwrap_or_default();
+            case.name = path.file_stem().map_or_default(|s| s.to_string_lossy().into_owned());
             cases.push(case);
         }
     }

@@ -3,8 +3,7 @@
 
 /// A builder of a client that trusts no certificate.
 pub fn builder() -> reqwest::ClientBuilder {
-    // It fails only if one is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::tls::install_provider();
     reqwest::Client::builder().tls_certs_only([])
 }
 

@@ -36,6 +36,7 @@ pub mod site;
 pub mod soak;
 pub mod suite;
 pub mod times;
+pub mod tls;
 pub mod webhook_client;
 
 pub use error::{Error, Result};

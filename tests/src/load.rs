@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use jiff::Timestamp;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use reqwest::StatusCode;
 use rusty_s3::{Bucket, Credentials, Method, S3Action as _, UrlStyle, signing};
 use serde_json::{Value, json};
@@ -168,8 +168,11 @@ impl Store {
         let doing = || format!("the lifecycle rule of {} at {endpoint}", self.name);
         let url = format!("http://{endpoint}/{}", self.name);
         let url = url.parse().map_err(|_| Error::other(format!("{url} is no URL")))?;
+        // rusty-s3 has another version of jiff than Kubernetes' types.
+        let now =
+            std::time::SystemTime::now().try_into().map_err(|_| Error::other("the clock is out of range"))?;
         let url = signing::sign(
-            &Timestamp::now(),
+            &now,
             Method::Put,
             url,
             self.credentials.key(),

@@ -321,7 +321,7 @@ fn run(command: &mut Command, input: Option<&str>) -> Result<()> {
             .chain(command.get_args())
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
-        format!("{}{}", words.join(" "), input.map(|lines| format!(" <<< {lines:?}")).unwrap_or_default())
+        format!("{}{}", words.join(" "), input.map_or_default(|lines| format!(" <<< {lines:?}")))
     };
     let text = line();
     let mut child = command

@@ -258,7 +258,7 @@ impl Bed {
             .map(|mut event| {
                 let (verb, object) = (&event["verb"], &event["objectRef"]);
                 let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-                let sub = object["subresource"].as_str().map(|sub| format!("/{sub}")).unwrap_or_default();
+                let sub = object["subresource"].as_str().map_or_default(|sub| format!("/{sub}"));
                 let write =
                     format!("{} {}{sub} {}", text(verb), text(&object["resource"]), text(&object["name"]));
                 (write, event["requestObject"].take())

@@ -28,7 +28,7 @@ pub async fn mutate(bed: &Bed, namespace: &str, image: &'static str) -> Result<(
     let tls = |error: &dyn std::fmt::Display| Error::other(format!("the webhook's certificate: {error}"));
     let chain = vec![CertificateDer::from_pem_file(&plane.certificates.server).map_err(|error| tls(&error))?];
     let key = PrivateKeyDer::from_pem_file(&plane.certificates.server_key).map_err(|error| tls(&error))?;
-    let config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key);
+    let config = crate::tls::server().with_no_client_auth().with_single_cert(chain, key);
     let acceptor = TlsAcceptor::from(Arc::new(config.map_err(|error| tls(&error))?));
     let listener =
         TcpListener::bind((plane.address, 0)).await.doing(|| "listening for admission requests")?;

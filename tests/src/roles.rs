@@ -83,7 +83,7 @@ impl Bed {
             if object.is_null() {
                 continue;
             }
-            let sub = object["subresource"].as_str().map(|sub| format!("/{sub}")).unwrap_or_default();
+            let sub = object["subresource"].as_str().map_or_default(|sub| format!("/{sub}"));
             let permission = Permission {
                 group: text(&object["apiGroup"]),
                 resource: format!("{}{sub}", text(&object["resource"])),

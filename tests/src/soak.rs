@@ -16,7 +16,7 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use nix::sys::signal::Signal;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ pub struct Options {
     pub garage: String,
 }
 
-const PROOF: Duration = Duration::from_secs(900);
+const PROOF: Duration = Duration::from_mins(15);
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 /// A run of at least this many minutes ends with the disruptions that were not drawn.
 const EVERY_KIND_FROM: u64 = 30;

@@ -36,7 +36,7 @@ pub type Body = Box<dyn FnOnce(Arc<Bed>) -> Pin<Box<dyn Future<Output = TestResu
 pub type StandaloneBody = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = TestResult>>> + Send>;
 
 /// The timeout of a test, so that one that hangs does not block the suite.
-const LIMIT: Duration = Duration::from_secs(1200);
+const LIMIT: Duration = Duration::from_mins(20);
 /// The timeout with production waits.
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
 /// The timeout for benchmarks that fill whole disks.

@@ -71,7 +71,7 @@ impl WebhookClient {
         if roots.is_empty() {
             return Err(Failure::Bundle("there is no certificate in it".to_owned()));
         }
-        let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let tls = crate::tls::client().with_root_certificates(roots).with_no_client_auth();
         let name = ServerName::try_from(name.to_owned()).map_err(|e| unusable(&e))?;
         Ok(Self { tls: Arc::new(tls), name })
     }
@@ -100,7 +100,7 @@ impl WebhookClient {
                 _ => broken(&error),
             })?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let certificate = certificates.first().map(|c| c.to_vec()).unwrap_or_default();
+        let certificate = certificates.first().map_or_default(|c| c.to_vec());
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) = handshake.map_err(|e| broken(&e))?;
         tokio::spawn(connection);

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 /// The timeout of a proof, with short waits on a busy machine.
-const PROOF: Duration = Duration::from_secs(900);
+const PROOF: Duration = Duration::from_mins(15);
 /// The timeout of one step of a hold or a refill.
 const STEP_TIMEOUT: Duration = Duration::from_secs(400);
 /// Too large for Garage to store inline, so each object has one block.

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The deadline of each wait. It is several times what a busy machine needs.
-pub(crate) const WITHIN: Duration = Duration::from_secs(900);
+pub(crate) const WITHIN: Duration = Duration::from_mins(15);
 
 /// Tries until it succeeds, for what Kubernetes propagates in its own time.
 pub(crate) async fn eventually<T, F: Future<Output = Result<T>>>(

@@ -24,7 +24,7 @@ const OBJECTS: u64 = 1500;
 /// Garage's `resync-tranquility` at which about one block crosses each second.
 const SLOW: u32 = 500;
 /// Enough for a handover and a proof.
-const PATIENCE: Duration = Duration::from_secs(2400);
+const PATIENCE: Duration = Duration::from_mins(40);
 /// How long a slow copy continues after the second change was requested.
 const OBSERVED: Duration = Duration::from_secs(180);
 

@@ -65,5 +65,5 @@ pub use limits::{Place, Places};
 pub use listen::listen;
 pub use lookup::{CachedNodes, KubeLookups, Lookups, NoLookups, member};
 pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH};
-pub use server::{Error, Readiness, Server};
+pub use server::{Error, Readiness, Server, crypto_provider};
 pub use spans::SPANS;

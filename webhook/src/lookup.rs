@@ -338,7 +338,7 @@ mod tests {
     }
 
     fn unreachable_client() -> kube::Client {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = crate::crypto_provider().install_default();
         kube::Client::try_from(kube::Config::new("http://127.0.0.1:1".parse().unwrap())).unwrap()
     }
 }

@@ -92,6 +92,26 @@ impl Readiness {
     }
 }
 
+/// The cryptography of the server, with its cipher suites in the order of preference.
+#[expect(deprecated, reason = "see rustls in Cargo.toml")]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    let mut provider = rustls::crypto::ring::default_provider();
+    // Match the API server's preference. The longer key takes a third more time and adds no protection here.
+    provider.cipher_suites.sort_by_key(|suite| {
+        use rustls::CipherSuite::{
+            TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+            TLS13_AES_128_GCM_SHA256,
+        };
+        !matches!(
+            suite.suite(),
+            TLS13_AES_128_GCM_SHA256
+                | TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+                | TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
+        )
+    });
+    provider
+}
+
 /// A server with its listener open.
 pub struct Server {
     /// Not registered with a runtime yet, because it is bound in one and served in another.
@@ -113,21 +133,7 @@ impl Server {
         lookups: Arc<dyn Lookups>,
         registry: &mut Registry,
     ) -> Result<Self, Error> {
-        let mut provider = rustls::crypto::ring::default_provider();
-        // Match the API server's preference. The longer key takes a third more time and adds no protection here.
-        provider.cipher_suites.sort_by_key(|suite| {
-            use rustls::CipherSuite::{
-                TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-                TLS13_AES_128_GCM_SHA256,
-            };
-            !matches!(
-                suite.suite(),
-                TLS13_AES_128_GCM_SHA256
-                    | TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
-                    | TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
-            )
-        });
-        let mut tls = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
+        let mut tls = rustls::ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(cert.clone()));

@@ -10,8 +10,8 @@ runs:
     # The version that tests/instructions.txt was counted with. The counts of another version are only reported.
     - shell: bash
       run: |
-        echo RUSTUP_TOOLCHAIN=1.95.0 >>"$GITHUB_ENV"
-        rustup toolchain install 1.95.0 --profile minimal --component clippy --component rustfmt
+        echo RUSTUP_TOOLCHAIN=1.100.1 >>"$GITHUB_ENV"
+        rustup toolchain install 1.100.1 --profile minimal --component clippy --component rustfmt
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -227,7 +227,7 @@ impl GarageBucket {
     pub fn cleanup_age(&self) -> Option<Duration> {
         self.annotations().get(CLEANUP_UPLOADS)?;
         let Some(text) = self.annotations().get(CLEANUP_OLDER_THAN) else {
-            return Some(Duration::from_secs(24 * 3600));
+            return Some(Duration::from_hours(24));
         };
         serde_json::from_value::<DurationText>(text.as_str().into()).ok()?.duration().ok()
     }

@@ -68,7 +68,7 @@ impl Rotation {
     }
 
     /// The default of `overlap`.
-    pub const OVERLAP: Duration = Duration::from_secs(24 * 3600);
+    pub const OVERLAP: Duration = Duration::from_hours(24);
 }
 
 impl GarageKey {

@@ -1,6 +1,6 @@
 //! The names of buckets and keys. Existing objects depend on each of them.
 
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 use super::{Name, SecretKey};

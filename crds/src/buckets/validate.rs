@@ -107,8 +107,8 @@ impl Object {
             all.extend(catalog.into_iter().flat_map(|catalog| object.forbidden(catalog)));
             all
         };
-        let before = old.map(problems_of).unwrap_or_default();
-        let mut all = old.map(|old| changes(old, self)).unwrap_or_default();
+        let before = old.map_or_default(problems_of);
+        let mut all = old.map_or_default(|old| changes(old, self));
         all.extend(old.zip(catalog).and_then(|(old, catalog)| check_unpinning(old, self, catalog).err()));
         all.extend(problems_of(self).into_iter().filter(|problem| !before.contains(problem)));
         all

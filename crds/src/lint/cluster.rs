@@ -102,7 +102,7 @@ fn pools(subject: &mut Subject<'_>) {
     let name =
         |pool: &Node| Quoted(pool.get(&["name"]).and_then(Node::as_str).unwrap_or_default()).to_string();
     for (index, pool) in pools.iter().enumerate() {
-        let several = pool.get(&["dataPaths"]).map(Node::elements).unwrap_or_default();
+        let several = pool.get(&["dataPaths"]).map_or_default(Node::elements);
         let places = ["metadata", "data"].into_iter().filter_map(|place| pool.get(&[place])).chain(several);
         let mut before: Vec<&str> = Vec::new();
         for node in places.filter_map(|place| place.get(&["hostPath"])) {
@@ -150,8 +150,8 @@ fn selector_of(pool: &Node) -> Option<&Node> {
 /// Whether a label selector asks for nothing that `narrow` does not ask for.
 fn selects_all_of(wide: &Node, narrow: &Node) -> bool {
     let parts = |selector: &Node| {
-        let labels = selector.get(&["matchLabels"]).map(Node::members).unwrap_or_default();
-        let expressions = selector.get(&["matchExpressions"]).map(Node::elements).unwrap_or_default();
+        let labels = selector.get(&["matchLabels"]).map_or_default(Node::members);
+        let expressions = selector.get(&["matchExpressions"]).map_or_default(Node::elements);
         let labels = labels.iter().map(|(name, value)| (name.text.clone(), value.to_value()));
         labels.chain(expressions.iter().map(|one| (String::new(), one.to_value()))).collect::<Vec<_>>()
     };

@@ -64,7 +64,7 @@ impl Grants {
     }
 
     fn add_namespace(&mut self, subject: &Subject<'_>) {
-        let labels = subject.object.get(&["metadata", "labels"]).map(Node::members).unwrap_or_default();
+        let labels = subject.object.get(&["metadata", "labels"]).map_or_default(Node::members);
         let labels = labels.iter().filter_map(|(name, value)| Some((name.text.as_str(), value.as_str()?)));
         let labels = labels.chain([(NAME_LABEL, subject.name())]);
         let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));

@@ -37,7 +37,7 @@ fn text<'n>(node: &'n Node, path: &[&str]) -> &'n str {
 }
 
 fn elements<'n>(node: &'n Node, key: &str) -> &'n [Node] {
-    node.get(&[key]).map(Node::elements).unwrap_or_default()
+    node.get(&[key]).map_or_default(Node::elements)
 }
 
 /// Whether this is Kustomize's own file, which needs no `apiVersion` and no `kind`.

@@ -157,7 +157,7 @@ fn other_group(subject: &mut Subject<'_>, at: Position, group: &str) {
 
 /// The annotations that ask garage-operator for an action.
 fn foreign_requests(subject: &mut Subject<'_>) {
-    let annotations = subject.object.get(&["metadata", "annotations"]).map(Node::members).unwrap_or_default();
+    let annotations = subject.object.get(&["metadata", "annotations"]).map_or_default(Node::members);
     for (name, _) in annotations.iter().filter(|(_, value)| !nulls::is_null(value)) {
         let key = &name.text;
         if key == annotation::cluster::PURGE_CLUSTER_LAYOUT {
@@ -191,7 +191,7 @@ fn names_are_strings(subject: &mut Subject<'_>) -> bool {
     let mut all = true;
     let Some(metadata) = subject.object.get(&["metadata"]) else { return true };
     let of = |path: &str| metadata.get(&[path]).map(|node| (format!("metadata.{path}"), node));
-    let labels = metadata.get(&["labels"]).map(Node::members).unwrap_or_default();
+    let labels = metadata.get(&["labels"]).map_or_default(Node::members);
     let labels = labels.iter().map(|(name, node)| (format!("label {}", name.text), node));
     for (what, node) in ["name", "namespace"].into_iter().filter_map(of).chain(labels) {
         if node.as_str().is_none() && node.type_name() != "null" {

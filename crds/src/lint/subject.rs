@@ -204,8 +204,7 @@ impl<'s> Subject<'s> {
 
     /// Reports the refusal of an admission rule, which is inconclusive while a field that the rule reads has a placeholder.
     pub(super) fn refuse(&mut self, at: Position, refusal: Refusal) {
-        let annotations =
-            self.object.get(&["metadata", "annotations"]).map(Node::members).unwrap_or_default();
+        let annotations = self.object.get(&["metadata", "annotations"]).map_or_default(Node::members);
         let value = annotations.iter().find(|(name, _)| name.at == at).and_then(|(_, value)| value.as_str());
         let is_about = |path: &str| {
             matches!(path, "spec" | "spec.storage")

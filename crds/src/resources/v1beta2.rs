@@ -423,7 +423,7 @@ impl GarageCluster {
     /// The identities that a completed replacement has retired.
     pub fn replaced_identities(&self) -> Vec<NodeId> {
         let spent = self.status.as_ref().and_then(|status| status.spent_requests.as_ref());
-        let mut all = spent.map(|spent| spent.replaced_identities.clone()).unwrap_or_default();
+        let mut all = spent.map_or_default(|spent| spent.replaced_identities.clone());
         let on_record = self.service().filter(|maintenance| maintenance.phase == ServicePhase::Completed);
         let on_record = on_record.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
         let last = self.status.as_ref().and_then(|status| status.inherited.last_replaced_identity());

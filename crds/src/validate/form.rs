@@ -70,7 +70,7 @@ impl<'a> Form<'a> {
                 let namespace = Some(&*self.cluster.namespace).filter(|it| !it.is_empty());
                 format!(
                     "write {value}, which `kubectl holdfast replace-disk {}{} {} --dry-run` prints",
-                    namespace.map(|it| format!("-n {} ", word(it))).unwrap_or_default(),
+                    namespace.map_or_default(|it| format!("-n {} ", word(it))),
                     word(&self.cluster.name),
                     named.map_or_else(|| "MEMBER".to_owned(), |it| it.to_string()),
                 )

@@ -466,11 +466,7 @@ impl Member {
             node_id: node.node_id().map(|id| id.to_string()),
             pin: node.annotation(RECOVERY_PIN).filter(|pin| !pin.is_empty()).map(str::to_owned),
             storage: node.spec.storage.clone(),
-            bound_volumes: node
-                .status
-                .as_ref()
-                .map(|status| status.bound_volumes.clone())
-                .unwrap_or_default(),
+            bound_volumes: node.status.as_ref().map_or_default(|status| status.bound_volumes.clone()),
         })
     }
 }

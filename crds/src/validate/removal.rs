@@ -149,7 +149,7 @@ fn of_replicas(replicas: usize, is_withdrawal: bool, lookup: &Lookup) -> Result<
 }
 
 fn name(node: &GarageNode) -> String {
-    node.member().map(|member| member.to_string()).unwrap_or_default()
+    node.member().map_or_default(|member| member.to_string())
 }
 
 /// V32.

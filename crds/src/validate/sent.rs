@@ -333,7 +333,7 @@ impl<'a> ClusterView<'a> {
                     && storage_spec.metadata.is_none()
                     && storage_spec.data.is_none();
                 // Conversion reports a damaged carrier. Here it counts as declaring no pool.
-                let pools = annotations.pools_carrier.as_deref().map(carried_pool_names).unwrap_or_default();
+                let pools = annotations.pools_carrier.as_deref().map_or_default(carried_pool_names);
                 (!gateway && !handle, pools)
             }
         };
@@ -373,7 +373,7 @@ impl<'a> ClusterView<'a> {
             spent: status.spent_requests.unwrap_or_default(),
             accepts_removals: removal.is_some(),
             removing: removal.and_then(|removal| removal.current?.exclusive()),
-            rebuild_progress: status.member_rebuild.map(RebuildProgress::from).unwrap_or_default(),
+            rebuild_progress: status.member_rebuild.map_or_default(RebuildProgress::from),
             factor_change: status.factor_change.and_then(|record| serde_json::from_value(*record).ok()),
             proven_token: redundancy.verification.and_then(|v| v.request_token),
             raw: Some(RawCluster {

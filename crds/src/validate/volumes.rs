@@ -222,7 +222,7 @@ fn own_claims(
 ) -> Result<(), Refused> {
     let names =
         |volumes: &Volumes, member: &str| volumes.all().map(|it| it.claim_name(member)).collect::<Vec<_>>();
-    let stored = before.map(|before| names(before, &new.name)).unwrap_or_default();
+    let stored = before.map_or_default(|before| names(before, &new.name));
     let existing = after.all().filter(|volume| matches!(volume.claim, Claim::Existing(_)));
     for claim in existing.map(|volume| volume.claim_name(&new.name)).filter(|claim| !stored.contains(claim)) {
         let uses_it = |other: &&Member| {

@@ -214,9 +214,9 @@ impl Directory {
     /// Adds, replaces or removes an object, and returns the previous one.
     pub(crate) fn set<K: Indexed>(&mut self, name: &Name, object: Option<Arc<K>>) -> Option<Arc<K>> {
         let (objects, section) = K::of_mut(self);
-        let links = object.as_deref().map(K::links).unwrap_or_default();
+        let links = object.as_deref().map_or_default(K::links);
         let old = set(objects, name, object);
-        section.objects.replace(name, old.as_deref().map(K::links).unwrap_or_default(), links);
+        section.objects.replace(name, old.as_deref().map_or_default(K::links), links);
         old
     }
 

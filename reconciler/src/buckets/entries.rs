@@ -264,8 +264,7 @@ pub(super) fn of_key(
     let (stored, recorded) = key
         .status
         .as_ref()
-        .map(|status| (&status.resolutions[..], &status.managed_bucket_grants[..]))
-        .unwrap_or_default();
+        .map_or_default(|status| (&status.resolutions[..], &status.managed_bucket_grants[..]));
     follow(&mut entries, stored, recorded, suspected);
     entries
 }

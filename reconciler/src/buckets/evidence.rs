@@ -87,7 +87,7 @@ impl Elsewhere {
     /// The object, as messages name it.
     pub(crate) fn title(&self) -> String {
         let kind = if self.subject == Subject::Key { "GarageKey" } else { "GarageBucket" };
-        let site = self.site.as_ref().map(|zone| format!(" on site {zone}")).unwrap_or_default();
+        let site = self.site.as_ref().map_or_default(|zone| format!(" on site {zone}"));
         format!("{kind} {} of GarageCluster {}{site}", self.owner, self.cluster)
     }
 }

@@ -229,7 +229,7 @@ pub(crate) fn plan(
         let pair = Pair {
             bucket,
             key: key_id,
-            have: have.get(bucket).map(|have| have.permissions).unwrap_or_default(),
+            have: have.get(bucket).map_or_default(|have| have.permissions),
             seen: seen.get(bucket).copied().unwrap_or_default(),
             own: Declared::by_key(key, &entries, bucket, directory, now),
             other: Declared::of_bucket(bucket, names, key, key_id, directory),

@@ -69,7 +69,7 @@ pub(crate) fn copy(key: &GarageKey, old: &KeyInfo, new: &KeyInfo) -> Vec<Call> {
     let have: BTreeMap<_, _> = new.buckets.iter().map(|bucket| (&bucket.id, bucket)).collect();
     for bucket in &old.buckets {
         let have = have.get(&bucket.id);
-        let permissions = bucket.permissions.without(have.map(|have| have.permissions).unwrap_or_default());
+        let permissions = bucket.permissions.without(have.map_or_default(|have| have.permissions));
         if permissions.any() {
             calls.push(Call::Allow { bucket: bucket.id.clone(), key: id.clone(), permissions });
         }

@@ -110,7 +110,7 @@ fn of_pod(pod: &PodSpec, resource: &str) -> i128 {
 fn of_claim(claim: &PersistentVolumeClaim, resource: &str) -> Option<i128> {
     let spec = claim.spec.as_ref()?;
     let name = match resource.split_once(".storageclass.storage.k8s.io/") {
-        Some((class, name)) => Some(name).filter(|_| spec.storage_class_name.as_deref() == Some(class))?,
+        Some((class, name)) => (spec.storage_class_name.as_deref() == Some(class)).then_some(name)?,
         None => resource,
     };
     match name {

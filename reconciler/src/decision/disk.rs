@@ -74,7 +74,7 @@ pub(super) fn plan(input: &Input<'_>, status: &Parts) -> DiskPlan {
     let next = status.applied_to(input.cluster(), &input.stored["status"], input.now);
     match next.and_then(|next| site(next.into_owned(), input.view())) {
         Some(mut site) => {
-            site.damaged = input.disk.damaged.clone().map(|(_, objects)| objects).unwrap_or_default();
+            site.damaged = input.disk.damaged.clone().map_or_default(|(_, objects)| objects);
             resume(Box::new(site), &input.disk, &Found::default(), input.time())
         }
         None => DiskPlan { wake_after: Some(ACTIVE), ..idle },
@@ -194,7 +194,7 @@ fn kept_volumes(
     added: &[(String, KeptRecord)],
     found: &Found,
 ) -> Result<BTreeMap<String, KeptRecord>, Pending> {
-    let mut all = site.cluster.status.as_ref().map(|status| status.kept_volumes.clone()).unwrap_or_default();
+    let mut all = site.cluster.status.as_ref().map_or_default(|status| status.kept_volumes.clone());
     if !all.is_empty() {
         let existing = Inquiry::Volumes.or_answer(found.volumes.as_ref())?;
         all.retain(|name, _| existing.iter().any(|volume| volume.metadata.name.as_ref() == Some(name)));

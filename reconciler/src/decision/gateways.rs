@@ -99,7 +99,7 @@ pub(super) fn plan(
             .map_or_else(|| conflicts::activities(cluster, view), |it| Stored::new(it, []).activities()),
         paused: paused(input, target.unwrap_or(cluster), is_busy),
         lacks_turn: input.federation.as_ref().and_then(|it| it.survey.bars_gateway_eviction()),
-        requests: &input.federation.as_ref().map(|it| it.survey.gateway_requests()).unwrap_or_default(),
+        requests: &input.federation.as_ref().map_or_default(|it| it.survey.gateway_requests()),
         named,
         timings: &input.timings,
         now: input.time(),

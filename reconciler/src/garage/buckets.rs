@@ -212,8 +212,7 @@ impl Call {
 /// The change in words, for Events and conditions. It contains no secret.
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scope =
-            |key: &Option<String>| key.as_ref().map(|key| format!(" for key {key}")).unwrap_or_default();
+        let scope = |key: &Option<String>| key.as_ref().map_or_default(|key| format!(" for key {key}"));
         let limit =
             |limit: Option<i64>| limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
         match self {

@@ -47,6 +47,7 @@ pub(crate) use metrics::{corrupt_blocks, fetched_blocks, requests};
 pub(crate) use scrub::ScrubCommand;
 pub(crate) use scrub::{Activity, ScrubWorker};
 pub use secret::Secret;
+pub use tls::crypto_provider;
 pub use url::AdminUrl;
 pub use version::Version;
 

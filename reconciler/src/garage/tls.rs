@@ -29,9 +29,15 @@ pub(super) fn roots_in(pem: &[u8]) -> Result<RootCertStore, CaError> {
     if roots.is_empty() { Err(CaError::Empty) } else { Ok(roots) }
 }
 
+/// The cryptography of every TLS client.
+#[expect(deprecated, reason = "see rustls in Cargo.toml")]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The TLS settings of a client that trusts `roots`. They name their provider, so the process needs no default one.
 pub(super) fn config(roots: RootCertStore) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
     let builder =
         builder.with_safe_default_protocol_versions().map_err(|_| Error::Tls(TlsError::Handshake))?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())

@@ -19,12 +19,12 @@ pub(crate) struct FailedReads {
 impl FailedReads {
     /// The cause in parentheses, to follow a phrase. Empty if the node was not asked.
     pub(crate) fn of_metrics_page(&self, node: NodeId) -> String {
-        self.metrics_pages.get(&node).map(|error| format!(" ({error})")).unwrap_or_default()
+        self.metrics_pages.get(&node).map_or_default(|error| format!(" ({error})"))
     }
 
     /// As [`Self::of_metrics_page`].
     pub(crate) fn of_database(&self, node: NodeId) -> String {
-        self.databases.get(&node).map(|(call, error)| format!(" ({call}: {error})")).unwrap_or_default()
+        self.databases.get(&node).map_or_default(|(call, error)| format!(" ({call}: {error})"))
     }
 }
 

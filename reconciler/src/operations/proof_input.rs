@@ -52,8 +52,7 @@ pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
         on_topology_change: spec.verifies_on_topology_change(),
         schedule: (spec.layout_management.as_ref())
             .and_then(|layout| layout.redundancy_verification.as_ref())
-            .map(Plan::of)
-            .unwrap_or_default(),
+            .map_or_default(Plan::of),
         maintenance: maintenance(view),
         token: cluster
             .annotation(annotation::cluster::VERIFY_REDUNDANCY)

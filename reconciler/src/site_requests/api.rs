@@ -319,10 +319,10 @@ mod tests {
                 "{code}"
             );
         }
-        assert!(
+        assert_eq!(
             explain("garageclusters", "site-a", "objects", &kube::Error::LinesCodecMaxLineLengthExceeded)
-                .kind
-                == ErrorKind::Unavailable
+                .kind,
+            ErrorKind::Unavailable
         );
     }
 

@@ -214,7 +214,7 @@ fn shows_new_identity(site: &Site) -> bool {
 /// Requests a proof with a new token. Restarting a running proof may discard hours of work, so it must be requested explicitly.
 pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
     if let Some(running) = running_proof(site).filter(|_| !again) {
-        let since = running.started_at.map(|at| format!(" (started at {at})")).unwrap_or_default();
+        let since = running.started_at.map_or_default(|at| format!(" (started at {at})"));
         return Err(Error::nothing(format!(
             "a proof of {} is already running{since}: wait for it with `kubectl holdfast wait{}`, or add --again to restart it",
             site.name(),
@@ -317,7 +317,7 @@ pub fn member_named(site: &Site, word: &str) -> Result<MemberName, Error> {
 }
 
 fn name_of(node: &GarageNode) -> String {
-    node.member().map(|p| p.to_string()).unwrap_or_default()
+    node.member().map_or_default(|p| p.to_string())
 }
 
 /// Validates the change with the admission rules, so that a request that the webhook would reject is not sent.

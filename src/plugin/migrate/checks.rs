@@ -361,7 +361,7 @@ fn catalog(inventory: &Inventory) -> Catalog {
 fn access(inventory: &Inventory, catalog: &Catalog, object: &Value, found: &mut Findings) {
     let is_adopted =
         condition(object, ConditionType::Adopted.as_str()).is_some_and(|it| it["status"] == "True");
-    for problem in parse(object).map(|it| it.forbidden(catalog)).unwrap_or_default() {
+    for problem in parse(object).map_or_default(|it| it.forbidden(catalog)) {
         let what = format!("{}: {}", title(object), problem.message);
         if !inventory.is_switched() {
             found

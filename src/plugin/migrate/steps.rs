@@ -39,9 +39,8 @@ pub(crate) struct Tools {
 
 impl Tools {
     pub(crate) fn new(target: &Target) -> Self {
-        let flag = |name: &str, value: Option<&str>| {
-            value.map(|it| format!(" --{name} {}", word(it))).unwrap_or_default()
-        };
+        let flag =
+            |name: &str, value: Option<&str>| value.map_or_default(|it| format!(" --{name} {}", word(it)));
         let file =
             flag("kubeconfig", target.kubeconfig.as_ref().map(|file| file.to_string_lossy()).as_deref());
         let context = target.context.as_deref();
@@ -52,7 +51,7 @@ impl Tools {
             // Helm cannot impersonate a UID.
             helm += &flag(
                 if name == "as" { "kube-as-user" } else { "kube-as-group" },
-                Some(value.as_str()).filter(|_| name != "as-uid"),
+                (name != "as-uid").then_some(value.as_str()),
             );
         }
         Self { kubectl, helm }
@@ -114,9 +113,8 @@ pub(crate) fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction
         ));
     }
     if inventory.ours.is_empty() {
-        let domain = cluster_domain(inventory)
-            .map(|it| format!(" --set clusterDomain={}", word(it)))
-            .unwrap_or_default();
+        let domain =
+            cluster_domain(inventory).map_or_default(|it| format!(" --set clusterDomain={}", word(it)));
         steps.push(step(
             &format!(
                 "Install garage-holdfast. Replace CHART with the chart's location, and add your values. {FORCE_NOTE} New Garage Pods \

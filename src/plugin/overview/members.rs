@@ -68,7 +68,7 @@ fn member(facts: &Facts<'_>, node: &Node, style: Style) -> [Cell; 6] {
     let disks = facts.report.disks.iter().find(|it| Some(it.health.node_id) == node.node_id);
     let free =
         |space: Option<Space>| space.map_or_else(|| "?".into(), |it| decimal_size(it.available_bytes).into());
-    let findings = disks.map(|it| content::findings(&facts.report, it, facts.now)).unwrap_or_default();
+    let findings = disks.map_or_default(|it| content::findings(&facts.report, it, facts.now));
     let errors = node.block_errors.filter(|it| *it > 0).map(|it| count(it, "block error"));
     let urgency = (errors.is_some() || findings.iter().any(|it| it.is_fault)).then_some(Act);
     let operations = facts.operations().filter(|it| it.member.as_ref() == Some(&name));

@@ -18,7 +18,7 @@ use crate::{Failure, backend, helper_pod, print, request};
 use holdfast_terminal::code;
 
 /// Enough to copy a database of some hundred GiB on a slow disk.
-const LONGEST_COPY: Duration = Duration::from_secs(6 * 3600);
+const LONGEST_COPY: Duration = Duration::from_hours(6);
 
 /// The command line.
 #[derive(Debug, clap::Args)]

@@ -256,7 +256,7 @@ impl<'a> Job<'a> {
         };
         // A token of the whole cluster opens the new node's page once that node has its role.
         let opens_later = old.is_some() && access.admin_origin.scoped && observation.closed.len() == 1;
-        let spared = Some(self.target.node).filter(|_| opens_later);
+        let spared = opens_later.then_some(self.target.node);
         verify::refuse_closed(access, observation, core, old.and(Some(self.target.node)), spared)?;
         if let Some(why) = verify::unasked(access, observation, core, old) {
             return Err(Failure::with(code::UNASKED, why));

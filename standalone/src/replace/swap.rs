@@ -150,7 +150,7 @@ impl Job<'_> {
                 }
             })?;
             if step.stage == Stage::Settled {
-                let version = seen.garage.core.as_ref().map(|core| core.layout.version).unwrap_or_default();
+                let version = seen.garage.core.as_ref().map_or_default(|core| core.layout.version);
                 self.screen.say(Some(format!(
                     "Node {} has the role, and layout version {version} has settled.",
                     node.short()

@@ -121,7 +121,7 @@ pub(super) async fn find(
         Some(backlog) => Some(backlog.sizes),
         None => client.table_sizes(node).await.ok(),
     };
-    let (rpc, hostname) = state.map(|state| (state.addr, state.hostname)).unwrap_or_default();
+    let (rpc, hostname) = state.map_or_default(|state| (state.addr, state.hostname));
     Ok((http, access, Target { address, node, rpc, hostname, sizes }, observation))
 }
 

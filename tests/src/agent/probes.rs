@@ -217,15 +217,9 @@ fn port_number(port: &IntOrString, container: &Container) -> Result<u16, String>
 }
 
 fn any_certificate() -> Arc<ClientConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let schemes = provider.signature_verification_algorithms.supported_schemes();
-    let builder = match ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions() {
-        Ok(builder) => builder,
-        // Only a provider without any cipher suite fails here.
-        Err(_) => ClientConfig::builder(),
-    };
+    let schemes = crate::tls::provider().signature_verification_algorithms.supported_schemes();
     Arc::new(
-        builder
+        crate::tls::client()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Anybody(schemes)))
             .with_no_client_auth(),
@@ -301,10 +295,7 @@ mod tests {
                 let made = rcgen::generate_simple_self_signed(vec!["nobody".to_owned()]).unwrap();
                 let key =
                     rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-                let provider = Arc::new(rustls::crypto::ring::default_provider());
-                let config = rustls::ServerConfig::builder_with_provider(provider)
-                    .with_safe_default_protocol_versions()
-                    .unwrap()
+                let config = crate::tls::server()
                     .with_no_client_auth()
                     .with_single_cert(vec![made.cert.der().clone()], key)
                     .unwrap();

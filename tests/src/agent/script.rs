@@ -111,7 +111,7 @@ pub(crate) fn script(plan: &Plan) -> String {
     if plan.read_only_root {
         text.push_str("mount -o remount,bind,ro /\n");
     }
-    let program = plan.argv.first().map(String::as_str).unwrap_or_default();
+    let program = plan.argv.first().map_or_default(String::as_str);
     let _ = write!(
         text,
         "cd {dir}\n\

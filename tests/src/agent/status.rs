@@ -279,7 +279,7 @@ fn container_status(record: &Record) -> ContainerStatus {
     ContainerStatus {
         name: record.name.clone(),
         image: record.image.clone(),
-        image_id: record.id.as_ref().map(|_| format!("bed://{}", record.image)).unwrap_or_default(),
+        image_id: record.id.as_ref().map_or_default(|_| format!("bed://{}", record.image)),
         container_id: record.id.clone(),
         restart_count: record.restarts,
         ready: record.ready,

@@ -228,7 +228,7 @@ fn note_once(validation: &mut Validation, note: &str) {
 }
 
 fn list(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or_default(Vec::as_slice)
 }
 
 /// The fields that are set. An empty list or object counts as unset.

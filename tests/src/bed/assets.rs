@@ -13,7 +13,7 @@ pub(crate) const PROMETHEUS: &str = "3.13.5";
 /// The cert-manager that `make soak` tests with.
 pub(crate) const CERT_MANAGER: &str = "1.21.3";
 /// The version of `fluxcd/pkg/ssa` in `tests/flux`.
-const FLUX: &str = "0.78.0";
+const FLUX: &str = "0.87.0";
 /// The mdBook that builds the documentation.
 pub(crate) const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the operator supports.

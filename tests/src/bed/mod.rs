@@ -86,8 +86,7 @@ pub struct Bed {
 impl Bed {
     /// Starts a test environment in the folder that [`enter`] returned.
     pub async fn start(root: &Path, options: &Options) -> Result<Self> {
-        // The process has one crypto provider, so the error from a second call is harmless.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        crate::tls::install_provider();
         let network = Network::new(&root.join("net"))?;
         let address = crate::network::HOST_IP;
         Self::with(root, root.join("logs"), Arc::new(network), address, options).await
@@ -185,7 +184,7 @@ impl Bed {
             let resource =
                 ApiResource::from_gvk(&GroupVersionKind::gvk("garage.rajsingh.info", version, kind));
             let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &resource);
-            for object in api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default() {
+            for object in api.list(&ListParams::default()).await.map_or_default(|list| list.items) {
                 let _ = writeln!(text, "{kind} {}: {}", object.name_any(), object.data["status"]);
             }
         }
@@ -202,7 +201,7 @@ impl Bed {
         }
         let events: Api<Event> = Api::all(self.client.clone());
         let warnings = ListParams::default().fields("type=Warning");
-        for event in events.list(&warnings).await.map(|list| list.items).unwrap_or_default() {
+        for event in events.list(&warnings).await.map_or_default(|list| list.items) {
             let about = &event.involved_object;
             let _ = writeln!(
                 text,
@@ -338,14 +337,9 @@ pub(crate) fn tail(file: &Path, lines: usize) -> String {
 /// A path beside the program's own binary, in the target folder of its profile: `target/debug/<name>`.
 pub fn beside_the_program(name: &str) -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
-    let folder = program.parent().map(Path::to_owned).unwrap_or_default();
-    // Test binaries lie one folder deeper.
-    let folder = if folder.ends_with("deps") {
-        folder.parent().map(Path::to_owned).unwrap_or_default()
-    } else {
-        folder
-    };
-    folder.join(name)
+    // Cargo locks the folder of a profile, and keeps test binaries several levels below it.
+    let profile = program.ancestors().find(|folder| folder.join(".cargo-lock").exists());
+    profile.or(program.parent()).map_or_default(Path::to_owned).join(name)
 }
 
 /// The operator binary under test. `make bench` selects a release build with `HOLDFAST_PROGRAM`.

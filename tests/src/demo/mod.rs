@@ -159,7 +159,7 @@ fn progress(object: &Value) -> String {
     if ready.is_null() {
         return "waiting for the first reconcile".to_owned();
     }
-    let nodes = nodes.map(|nodes| format!("{nodes} storage nodes; ")).unwrap_or_default();
+    let nodes = nodes.map_or_default(|nodes| format!("{nodes} storage nodes; "));
     format!("{nodes}{}", sentence(ready))
 }
 

@@ -205,7 +205,7 @@ impl Clients {
     }
 
     pub(super) async fn watch(self: Arc<Self>) {
-        for turn in 0.. {
+        for turn in 0..usize::MAX {
             let begun = Instant::now();
             let round = self.witness_round(turn).await;
             let (had_quorum, now) = (self.have_quorum(), Instant::now());

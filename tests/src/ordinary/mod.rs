@@ -46,7 +46,7 @@ pub struct Outcome {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (plan, seconds) = (&self.plan, self.took.as_secs());
-        let seed = plan.seed.map(|seed| format!("seed {seed}, ")).unwrap_or_default();
+        let seed = plan.seed.map_or_default(|seed| format!("seed {seed}, "));
         match &self.fault {
             None => write!(f, "ok ({seed}{seconds} s): {plan}"),
             Some(fault) => write!(

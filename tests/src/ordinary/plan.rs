@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::actions::{self, Action, Topic};
 use crate::error::{Error, Result};
@@ -139,7 +139,7 @@ impl Plan {
     pub fn of_seed(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let shape = Shape::random(&mut rng);
-        let topics: Vec<Topic> = Topic::OF_THE_SITE.choose_multiple(&mut rng, 2).copied().collect();
+        let topics: Vec<Topic> = Topic::OF_THE_SITE.sample(&mut rng, 2).copied().collect();
         let mut drawn: Vec<Topic> = rng.random_bool(0.3).then_some(Topic::Operations).into_iter().collect();
         for _ in 0..rng.random_range(3..=5) {
             drawn.push(topics[rng.random_range(0..topics.len())]);

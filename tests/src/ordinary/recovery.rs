@@ -14,8 +14,8 @@ use crate::error::{Error, Result};
 use crate::times::sleep;
 
 /// A site is stuck if it reports the same reasons for this long.
-const STUCK: Duration = Duration::from_secs(5 * 60);
-const AT_MOST: Duration = Duration::from_secs(25 * 60);
+const STUCK: Duration = Duration::from_mins(5);
+const AT_MOST: Duration = Duration::from_mins(25);
 /// Like an administrator, the test acts only on advice that persists, and does not repeat an action immediately.
 const STEADY: Duration = Duration::from_secs(20);
 const AGAIN: Duration = Duration::from_secs(100);

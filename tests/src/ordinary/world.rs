@@ -31,7 +31,7 @@ pub(super) const POOL: &str = "fast";
 pub(super) const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 /// Another site's plan can keep the operator down for minutes.
-const SET_UP_WITHIN: Duration = Duration::from_secs(1200);
+const SET_UP_WITHIN: Duration = Duration::from_mins(20);
 
 /// The Nodes on which one plan after another is played.
 #[derive(Clone)]

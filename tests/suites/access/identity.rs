@@ -165,7 +165,7 @@ pub(crate) async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: A
             )
             .await?;
         if !name.starts_with("unlisted") {
-            let revision = revision.map(|revision| format!(" revision={revision}")).unwrap_or_default();
+            let revision = revision.map_or_default(|revision| format!(" revision={revision}"));
             add_entry(&world, &format!("earlier/nas key earlier-app/{name} {}{revision}", derived.id))
                 .await?;
         }
@@ -186,7 +186,7 @@ pub(crate) async fn the_keys_of_an_earlier_release_keep_their_credentials(bed: A
             let name = super::tenant::name(key);
             assert_eq!(condition(&world.decided(KEY, &name).await?, "Ready")["status"], "True", "{name}");
             assert_eq!(id(&world, &name).await?, derived.id);
-            assert!(world.data(&name).await?["secret-access-key"] == derived.secret.0);
+            assert_eq!(world.data(&name).await?["secret-access-key"], derived.secret.0);
         }
         leave(&world, "earlier/nas").await?;
         world.bed.kubectl(&["delete", "namespace", "earlier-app"]).await?;

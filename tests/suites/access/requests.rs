@@ -47,12 +47,12 @@ pub(crate) async fn a_secret_stays_until_its_replacement_is_valid(bed: Arc<Bed>)
     let before = world.secret("typed/app").await?;
     world.create(&[key(json!({"type": "kubernetes.io/basic-auth"}))]).await?;
     world.wait_message(KEY, "typed/app", "data[username]").await?;
-    assert!(world.secret("typed/app").await? == before);
+    assert_eq!(world.secret("typed/app").await?, before);
     let valid = json!({"type": "kubernetes.io/basic-auth", "accessKeyIdKey": "username", "secretAccessKeyKey": "password"});
     world.settle(&[key(valid)]).await?;
-    assert!(
-        world.secret("typed/app").await?.data.unwrap()["password"]
-            == before.data.unwrap()["secret-access-key"]
+    assert_eq!(
+        world.secret("typed/app").await?.data.unwrap()["password"],
+        before.data.unwrap()["secret-access-key"]
     );
     Ok(())
 }

@@ -215,7 +215,7 @@ impl Report {
     fn table(&self) -> String {
         let first = self.failures.iter().map(|failure| failure.at).min();
         let lines = self.failures.iter().take(30).map(|failure| {
-            format!("+{:.2?} {}", first.map(|first| failure.at - first).unwrap_or_default(), failure.what)
+            format!("+{:.2?} {}", first.map_or_default(|first| failure.at - first), failure.what)
         });
         format!("{}\n{}", self.summary(), lines.collect::<Vec<_>>().join("\n"))
     }

@@ -81,7 +81,7 @@ pub(crate) async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuse
                 let applied =
                     request(&bed.client, Method::PATCH, &path, "application/apply-patch+yaml", Some(&object));
                 // These objects lack required fields too. Only a refusal of the null counts.
-                let output = applied.await.err().map(|error| error.to_string()).unwrap_or_default();
+                let output = applied.await.err().map_or_default(|error| error.to_string());
                 let rejects_null = ["must be of type", "null element", "explicit null"]
                     .iter()
                     .any(|words| output.contains(words));

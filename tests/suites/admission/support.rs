@@ -183,7 +183,7 @@ pub(crate) async fn request(
         .uri(path)
         .header("content-type", content_type)
         .header("accept", "application/json")
-        .body(Body::from(body.map(|b| b.to_string().into_bytes()).unwrap_or_default()))
+        .body(Body::from(body.map_or_default(|b| b.to_string().into_bytes())))
         .map_err(|e| failed(&e))?;
     let response = client.send(request).await.map_err(|e| failed(&e))?;
     let status = response.status();

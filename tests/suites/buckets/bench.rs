@@ -21,7 +21,7 @@ const SIZES: &str = "HOLDFAST_BUCKETS";
 /// The seconds for which idle calls are counted. Defaults to 300.
 const IDLE: &str = "HOLDFAST_BUCKETS_IDLE";
 const CALLS: &str = "buckets_admin_calls_total";
-const WITHIN: Duration = Duration::from_secs(3000);
+const WITHIN: Duration = Duration::from_mins(50);
 
 pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed).await?;
@@ -45,8 +45,7 @@ pub(crate) async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestRes
         let refusal = async {
             world.delete(KEY, &everywhere).await?;
             eventually("a refusal", || async {
-                let output =
-                    store.get("nothing").await.err().map(|error| error.to_string()).unwrap_or_default();
+                let output = store.get("nothing").await.err().map_or_default(|error| error.to_string());
                 if output.contains("403") { Ok(()) } else { Err(output.into()) }
             })
             .await

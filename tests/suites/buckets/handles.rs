@@ -22,8 +22,7 @@ async fn reverse_proxy(bed: &Bed, garage: SocketAddr) -> Result<(String, String)
     let authority = rcgen::CertifiedIssuer::self_signed(authority, rcgen::KeyPair::generate()?)?;
     let key = rcgen::KeyPair::generate()?;
     let leaf = rcgen::CertificateParams::new([host.clone()])?.signed_by(&key, &authority)?;
-    let config = rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-        .with_safe_default_protocol_versions()?
+    let config = holdfast_tests::tls::server()
         .with_no_client_auth()
         .with_single_cert(vec![leaf.der().clone()], PrivateKeyDer::try_from(key.serialize_der())?)?;
     let (acceptor, listener) =

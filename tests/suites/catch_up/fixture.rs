@@ -17,7 +17,7 @@ use crate::steps::{Admin, Result, eventually};
 
 pub(crate) const ALLOWED: &str = "DisruptionAllowed";
 /// Longer than the timers.
-pub(crate) const LONG: Duration = Duration::from_secs(2400);
+pub(crate) const LONG: Duration = Duration::from_mins(40);
 /// The smallest objects that have a block.
 pub(crate) const SIZE: usize = 3500;
 /// A request can wait for a vanished Pod, so one writer is not enough to keep writing.

@@ -18,7 +18,7 @@ use crate::steps::{Admin, Result, eventually};
 pub(crate) const REQUEST: &str = "garage.rajsingh.info/raise-replication-factor";
 pub(crate) const CONDITION: &str = "ReplicationFactorRaised";
 /// The deadline of a phase. Garage passes on a block ten minutes after its references.
-const PHASE_WITHIN: Duration = Duration::from_secs(2400);
+const PHASE_WITHIN: Duration = Duration::from_mins(40);
 
 /// How many members a site starts with, how many Nodes it has disks on, and its factor.
 pub(crate) struct Shape {

@@ -154,7 +154,7 @@ async fn watch_permissions(bed: Arc<Bed>, overlaps: Arc<Mutex<BTreeSet<Vec<Strin
         ApiResource::from_gvk(&GroupVersionKind::gvk("garage.rajsingh.info", "v1beta2", "GarageCluster"));
     let api: Api<DynamicObject> = Api::all_with(bed.client.clone(), &kind);
     loop {
-        let sites = api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
+        let sites = api.list(&ListParams::default()).await.map_or_default(|list| list.items);
         let open = sites.into_iter().filter(|it| condition(&it.data, ALLOWED)["status"] == "True");
         let open: Vec<String> = open.filter_map(|it| it.metadata.namespace).collect();
         overlaps.lock().unwrap().extend((open.len() > 1).then_some(open));

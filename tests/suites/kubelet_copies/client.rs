@@ -36,7 +36,7 @@ impl Client {
                 write!(url, "%{byte:02X}")?;
             }
         }
-        let (now, query) = (jiff::Timestamp::now(), query.iter().copied());
+        let (now, query) = (std::time::SystemTime::now().try_into()?, query.iter().copied());
         let url = signing::sign(
             &now,
             method,

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::sites;
 
 /// Two rounds of turns with their pauses, and the whole quiet period, take about 20 minutes.
-const WITHIN: Duration = Duration::from_secs(2400);
+const WITHIN: Duration = Duration::from_mins(40);
 
 /// Longer than the ten minutes in which Garage itself compares its tables once.
 const IDLE: Duration = Duration::from_secs(620);

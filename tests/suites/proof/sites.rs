@@ -329,7 +329,7 @@ pub(crate) async fn made(bed: &Arc<Bed>, site: Site) -> Result<(Site, Load), Err
 }
 
 fn name_of(path: &Path) -> String {
-    let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = path.file_name().map_or_default(|name| name.to_string_lossy().into_owned());
     name.strip_suffix(".zst").map_or_else(|| name.clone(), str::to_owned)
 }
 

@@ -165,14 +165,10 @@ async fn through_https(fixture: &Fixture) -> Result<(), Error> {
     let (key, ca) = (KeyPair::generate()?, fixture.state("ca.pem"));
     std::fs::write(&ca, authority.pem())?;
     let certificate = CertificateParams::new(["localhost".to_owned()])?.signed_by(&key, &authority)?;
-    let config =
-        rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_single_cert(
-                vec![certificate.der().clone()],
-                PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
-            )?;
+    let config = holdfast_tests::tls::server().with_no_client_auth().with_single_cert(
+        vec![certificate.der().clone()],
+        PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
+    )?;
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
     let mut urls = Vec::new();
     for node in &fixture.garages.nodes {

@@ -134,7 +134,7 @@ async fn queue(fixture: &mut Fixture, blocks: u64, in_error: u64) -> Result<(), 
     let meta = fixture.folder.path().join(format!("node-{}", BIG + 1)).join("meta");
     let (lmdb, sqlite) = (meta.join("db.lmdb"), meta.join("db.sqlite"));
     convert(("lmdb", &lmdb), ("sqlite", &sqlite))?;
-    let tomorrow = (Timestamp::now() + Duration::from_secs(86_400)).as_millisecond();
+    let tomorrow = (Timestamp::now() + Duration::from_hours(24)).as_millisecond();
     let fill = format!(
         "PRAGMA synchronous = OFF;
          CREATE TEMP TABLE block AS SELECT value AS n, CAST(printf('%032d', value) AS BLOB) AS hash

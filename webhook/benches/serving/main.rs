@@ -109,7 +109,7 @@ fn what((count, large, to): List) -> String {
 
 fn output_of(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output();
-    output.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default()
+    output.map_or_default(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned())
 }
 
 fn median(rounds: &[Vec<Measurement>], i: usize) -> f64 {

@@ -169,7 +169,7 @@ pub(crate) fn client_config(certs: &[&Cert], alpn: &[&str]) -> rustls::ClientCon
         roots.add(cert.der.clone()).unwrap();
     }
     let mut config =
-        rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        rustls::ClientConfig::builder_with_provider(Arc::new(holdfast_webhook::crypto_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots)

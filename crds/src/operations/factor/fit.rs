@@ -175,7 +175,7 @@ pub fn recorded_members(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Resul
             let zone = zone.unwrap_or_else(|| node.spec.zone.clone());
             Holder { name, zone, capacity, disk: node.node_id().and_then(disk) }
         } else {
-            let zone = Some(node.spec.zone.as_str()).filter(|_| node.spec.zone_from.is_none());
+            let zone = node.spec.zone_from.is_none().then_some(node.spec.zone.as_str());
             let size = node.node_id().and_then(disk).map_or(capacity, |disk| disk.available);
             empty(name, zone, capacity, size)
         });
@@ -196,7 +196,7 @@ fn planned(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Holder> {
     };
     let size = Volumes::of_group(tier).map_or(capacity, sizes);
     let zone = cluster.spec.zone.as_deref().filter(|zone| !zone.is_empty()).unwrap_or("default");
-    let zone = Some(zone).filter(|_| cluster.spec.zone_from.is_none());
+    let zone = cluster.spec.zone_from.is_none().then_some(zone);
     // A slot may be filled by a hand-written GarageNode of its name, or be left empty by a removal.
     let excluded = cluster.excluded_members().into_iter().map(|member| member.to_string());
     let taken: BTreeSet<String> = nodes.iter().map(|node| node.name_any()).chain(excluded).collect();

@@ -111,7 +111,7 @@ impl Usage {
 }
 
 fn name(node: &GarageNode) -> String {
-    node.member().map(|member| member.to_string()).unwrap_or_default()
+    node.member().map_or_default(|member| member.to_string())
 }
 
 /// The metadata and the data file system of a member.

@@ -74,7 +74,7 @@ pub fn name(cluster: &GarageCluster, nodes: &[&GarageNode], member: &MemberName)
 
 /// A1: checks that a member can get a successor. The error is a clause with the next step.
 pub fn check(cluster: &GarageCluster, node: &GarageNode) -> Result<(), String> {
-    let member = node.member().map(|it| it.to_string()).unwrap_or_default();
+    let member = node.member().map_or_default(|it| it.to_string());
     let by_hand = "see 'Without the default group' in the manual";
     let is_generated =
         node.owner_references().iter().any(|it| Some(&it.uid) == cluster.metadata.uid.as_ref());

@@ -139,7 +139,7 @@ fn admission_accepts_a_request_only_for_the_current_identity_and_one_at_a_time()
         (Some(Step::Hold), request("content"), "its hold is already requested"),
         (Some(Step::Done), request("token=2"), ""),
     ] {
-        let message = admit(open, Some(&value)).refusal.map(|it| it.message).unwrap_or_default();
+        let message = admit(open, Some(&value)).refusal.map_or_default(|it| it.message);
         assert!(
             message.contains(refusal) && message.is_empty() == refusal.is_empty(),
             "{open:?} {value}: {message}"

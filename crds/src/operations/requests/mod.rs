@@ -251,7 +251,7 @@ impl RequestToken {
     /// manifest may bring that back. It is then no longer [new](Self::is_new).
     pub fn generated(millisecond: i64, displaced: Option<&str>) -> String {
         let digest = displaced.map(|it| Self::displaced_by(it).map_or_else(|| h16(it.trim()), str::to_owned));
-        format!("kubectl-{millisecond}{}", digest.map(|it| format!("-after-{it}")).unwrap_or_default())
+        format!("kubectl-{millisecond}{}", digest.map_or_default(|it| format!("-after-{it}")))
     }
 
     /// The digest of the token that a generated one has overwritten.

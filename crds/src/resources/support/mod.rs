@@ -255,7 +255,7 @@ fn unknown(table: &[Row], object: &Value) -> Vec<Unsupported> {
 pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     /// The API server truncates a response whose warnings exceed 4096 characters.
     const MOST: usize = 12;
-    let before = old.map(unsupported).unwrap_or_default();
+    let before = old.map_or_default(unsupported);
     let mut added = unsupported(new);
     added.retain(|finding| !before.contains(finding));
     let mut warnings: Vec<String> =
@@ -265,7 +265,7 @@ pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
             .push(format!("{} more fields are not run; garage-holdfast lint lists them", added.len() - MOST));
     }
     let slips = |object| [unit_slips(object), federation_slips(object)].concat();
-    let known = old.map(slips).unwrap_or_default();
+    let known = old.map_or_default(slips);
     let slips = slips(new).into_iter().filter(|slip| !known.contains(slip));
     warnings.extend(slips.map(|slip| slip.message).take(MOST.saturating_sub(added.len())));
     warnings.extend(old.into_iter().flat_map(|old| irreversible_edits(old, new)).map(ascii));

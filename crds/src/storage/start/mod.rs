@@ -195,7 +195,7 @@ pub fn decide(
     let objections = [
         retired.map(|id| (id.to_string(), is_retired(id))),
         (disks.content == Content::OpenDatabase).then(|| {
-            let identity = disks.identity.map(|id| id.to_string()).unwrap_or_default();
+            let identity = disks.identity.map_or_default(|id| id.to_string());
             (here.code("in-use", &identity), IS_IN_USE.to_owned())
         }),
         may_reach_original.map(|earlier| (here.code("moved", ""), has_moved(earlier))),
@@ -306,7 +306,7 @@ fn moved_from(id: NodeId, disks: &Disks, here: &Place, list: Option<&List>) -> O
         // The disk has never been checked, so only its role says where it comes from.
         let cluster = ClusterId::new(here.namespace.clone(), here.name.clone(), here.uid.clone());
         let tags = [cluster.cluster_tag(), format!("{}{}", tag::CLUSTER_UID, here.uid)];
-        let own = disks.roles.get(&id).map(Vec::as_slice).unwrap_or_default();
+        let own = disks.roles.get(&id).map_or_default(Vec::as_slice);
         // A role that was assigned by hand has no tags, so only the list shows that its member is at home.
         let is_unknown = list.is_some() && !disks.roles.is_empty() && !tags.iter().all(|it| own.contains(it));
         return ((contradict(own, &tags) || is_unknown) && !is_resident)

@@ -111,12 +111,12 @@ pub(crate) fn read_yaml(text: &str) -> Vec<Document<'_>> {
     loop {
         match parser.next() {
             None => break,
-            Some(Ok((Event::DocumentStart(explicit, _), span))) => {
+            Some(Ok((Event::DocumentStart { explicit, .. }, span))) => {
                 // Comments before the first document belong to it.
                 start = if explicit { span.end.byte_offset().unwrap_or(end) } else { end };
                 builder = Builder::new(&mut nodes);
             }
-            Some(Ok((Event::DocumentEnd, span))) => {
+            Some(Ok((Event::DocumentEnd { .. }, span))) => {
                 end = span.start.byte_offset().unwrap_or(text.len());
                 if let Some(root) = builder.root.take()
                     && !is_empty(&root)
@@ -158,7 +158,7 @@ pub(crate) fn comments(text: &str) -> usize {
     options.emit_comments = true;
     Parser::new_from_str_with_options(text, options)
         .map_while(Result::ok)
-        .filter(|(event, _)| matches!(event, Event::Comment(..)))
+        .filter(|(event, _)| matches!(event, Event::Comment { .. }))
         .count()
 }
 
@@ -189,10 +189,10 @@ impl<'n> Builder<'n> {
         let at = Position { line: span.start.line().max(1), column: span.start.col() + 1 };
         let fail = |message: &str| Err(SyntaxError { at, message: message.to_owned() });
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let tag = tag.map(|t| t.to_string());
                 let value = match (style, tag.as_deref()) {
-                    (ScalarStyle::Plain, None) => plain(&text),
+                    (ScalarStyle::Plain { .. }, None) => plain(&text),
                     (_, Some(tag)) if !tag.ends_with("str") && tag != "!" => {
                         return fail("a tag other than !!str has no meaning in a manifest");
                     }
@@ -200,7 +200,7 @@ impl<'n> Builder<'n> {
                 };
                 if let Some(Open::Map(_, _, _, pending @ None, _)) = self.open.last_mut() {
                     // A key is its text, also where a value of that text would be something else.
-                    let merges = style == ScalarStyle::Plain && text == "<<";
+                    let merges = matches!(style, ScalarStyle::Plain { .. }) && text == "<<";
                     if anchor != 0 {
                         self.anchors.insert(anchor, Node { at, data: Data::Scalar(value) });
                     }
@@ -209,18 +209,18 @@ impl<'n> Builder<'n> {
                 }
                 self.add(Node { at, data: Data::Scalar(value) }, anchor)
             }
-            Event::SequenceStart(_, anchor, None) => {
+            Event::SequenceStart { anchor_id: anchor, tag: None, .. } => {
                 self.open.push(Open::List(at, anchor, Vec::new()));
                 Ok(())
             }
-            Event::MappingStart(_, anchor, None) => {
+            Event::MappingStart { anchor_id: anchor, tag: None, .. } => {
                 self.open.push(Open::Map(at, anchor, Vec::new(), None, HashSet::new()));
                 Ok(())
             }
-            Event::SequenceStart(..) | Event::MappingStart(..) => {
+            Event::SequenceStart { .. } | Event::MappingStart { .. } => {
                 fail("a tag on a list or mapping has no meaning in a manifest")
             }
-            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => match self.open.pop() {
                 Some(Open::List(at, anchor, elements)) => {
                     self.add(Node { at, data: Data::List(elements) }, anchor)
                 }
@@ -229,7 +229,7 @@ impl<'n> Builder<'n> {
                 }
                 None => fail("unexpected end of a list or mapping"),
             },
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 let Some(node) = self.anchors.get(&id) else { return fail("an alias inside its own anchor") };
                 let (size, depth) = measure(node);
                 *self.nodes += size;
@@ -239,7 +239,7 @@ impl<'n> Builder<'n> {
                 let node = node.clone();
                 self.add(node, 0)
             }
-            Event::UnresolvedAlias(_) => fail("an alias without its anchor"),
+            Event::UnresolvedAlias { .. } => fail("an alias without its anchor"),
             _ => Ok(()),
         }
     }

@@ -141,7 +141,7 @@ impl Planner<'_> {
 
     fn address(&mut self, node: &GarageNode) -> Result<Address, String> {
         let (site, view) = (self.site, self.view);
-        let name = Some(node.name_any()).filter(|_| !view.cluster.spec.has_remote_storage());
+        let name = (!view.cluster.spec.has_remote_storage()).then(|| node.name_any());
         let mut address = Address::None;
         if let Some((service, of_service)) =
             endpoints::of_gateway(site, view, name, node.spec.public_endpoint.as_ref())?

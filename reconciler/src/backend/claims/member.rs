@@ -73,7 +73,7 @@ impl MemberBackend for ClaimsMember<'_> {
             machine: Machine {
                 name: own.machine.clone(),
                 is_deleted: own.machine.is_some() && node.is_none(),
-                ..node.map(Machine::of).unwrap_or_default()
+                ..node.map_or_default(Machine::of)
             },
         })
     }

@@ -36,7 +36,7 @@ pub(super) fn plan(
     let (stop, retain) = (stop(view, namespace, name), retention::release(view, name));
     // Only whenScaled decides about the claims of a removed member, so the StatefulSet must not own them when it is deleted.
     let mut cleanup: Vec<Action> = stop.iter().chain(&retain).cloned().collect();
-    let given_up = with_claims.map(|own| given_up(view, own)).unwrap_or_default();
+    let given_up = with_claims.map_or_default(|own| given_up(view, own));
     if cleanup.is_empty() {
         cleanup = protection::lift_member(view, name, &given_up);
     }

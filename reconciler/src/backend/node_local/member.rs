@@ -68,7 +68,7 @@ impl MemberBackend for PoolMember<'_> {
         site: Option<&SiteState<'_>>,
     ) -> Result<LiveState, String> {
         let node = live.node.as_ref().map_err(Clone::clone)?.as_deref();
-        let key = view.cluster.id().map(|id| id.activation_label(self.pool)).unwrap_or_default();
+        let key = view.cluster.id().map_or_default(|id| id.activation_label(self.pool));
         Ok(LiveState {
             switch: Switch::Label(ActivationLabel {
                 node: self.node.clone(),
@@ -79,7 +79,7 @@ impl MemberBackend for PoolMember<'_> {
                 key,
                 token: site.and_then(|site| site.pools.all.get(self.name)?.token.clone()),
             }),
-            machine: node.map(Machine::of).unwrap_or_default(),
+            machine: node.map_or_default(Machine::of),
         })
     }
 

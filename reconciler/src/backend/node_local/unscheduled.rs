@@ -24,7 +24,7 @@ pub(crate) fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option
     let untolerated =
         |taint: &&Taint| repels(taint) && !tolerations.iter().any(|toleration| bears(toleration, taint));
     if let Some(taint) = taints.filter(untolerated).min_by_key(|taint| &taint.key) {
-        let value = taint.value.as_ref().map(|value| format!("={value}")).unwrap_or_default();
+        let value = taint.value.as_ref().map_or_default(|value| format!("={value}"));
         // Such a taint means that the machine is off or not set up yet, so nothing should run there.
         let next =
             if taint.key.starts_with("node.kubernetes.io/") || taint.key.starts_with("node.cloudprovider") {

@@ -428,7 +428,7 @@ pub(super) async fn conceal(run: &mut KeyRun<'_>) -> Result<(), Failure> {
         let source = shared.secret(&name).await?;
         let copied = own_snapshot(shared, &key).await?.and_then(|copy| secret::credentials(&copy, None).ok());
         let credentials =
-            Credentials { id: id.to_owned(), secret: copied.map(|copied| copied.secret).unwrap_or_default() };
+            Credentials { id: id.to_owned(), secret: copied.map_or_default(|copied| copied.secret) };
         if import::check_id(&credentials, import, &name, source.as_ref()).is_err() {
             import::conceal_in_key(&mut run.status, id);
             let message = format!(

@@ -145,7 +145,7 @@ impl Managed for GarageKey {
         }
         run.status.observed_generation = run.object.metadata.generation;
         if !report_expiry(run, &info).await {
-            let until = info.expiration.map(|end| format!(", and expires at {end}")).unwrap_or_default();
+            let until = info.expiration.map_or_default(|end| format!(", and expires at {end}"));
             run.ready("Ready", AccessReason::KeyReady, &format!("Key is ready{until}"));
         }
         Ok(())

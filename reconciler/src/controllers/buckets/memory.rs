@@ -79,7 +79,7 @@ impl Memory {
     /// How old the answer about a bucket or key is.
     pub(super) fn age(&self, id: &str) -> Duration {
         let at = self.buckets.get(id).map(|(at, _)| at).or(self.keys.get(id).map(|(at, _)| at));
-        at.map(Instant::elapsed).unwrap_or_default()
+        at.map_or_default(Instant::elapsed)
     }
 
     pub(super) fn set_masked(&mut self, masked: BTreeSet<String>) {

@@ -238,7 +238,7 @@ impl<K: Managed> Run<'_, K> {
         }
         applied?;
         self.store().await?;
-        let age = self.object.garage_id().map(|id| self.session.memory.age(id)).unwrap_or_default();
+        let age = self.object.garage_id().map_or_default(|id| self.session.memory.age(id));
         self.again_within(pace::next_check(self.shared.period(), age, rand::random()));
         Ok(())
     }
@@ -313,7 +313,7 @@ impl<K: Managed> Run<'_, K> {
         let watched = lock(&self.shared.attempts)
             .get(&(K::QUEUE, Name::of(&self.object)))
             .and_then(|attempts| attempts.deletion);
-        watched.map(|(at, is_missed)| Sighting { age: at.elapsed(), is_missed }).unwrap_or_default()
+        watched.map_or_default(|(at, is_missed)| Sighting { age: at.elapsed(), is_missed })
     }
 
     /// What is left of the time in which a renamed object can take over (B14).

@@ -73,7 +73,7 @@ pub(super) async fn perform(
         Box::pin(evidence_io::launch(shared, live, evidence, &clients, memory)).await?;
         acted = true;
     }
-    acted |= on_site(shared, observation, live, site, Some(proof).filter(|_| is_stored), memory).await?;
+    acted |= on_site(shared, observation, live, site, is_stored.then_some(proof), memory).await?;
     if is_stored {
         acted |= Box::pin(replace_disk_io::act(shared, live, disk, &mut memory.replace_disk, places)).await?;
     }

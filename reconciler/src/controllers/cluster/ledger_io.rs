@@ -94,7 +94,7 @@ pub(super) async fn write(
             }
             (outcome, ledger) => {
                 // It may have been stored, so the ledger is read again first.
-                let why = outcome.err().map(|error| error.to_string()).unwrap_or_default();
+                let why = outcome.err().map_or_default(|error| error.to_string());
                 tracing::warn!(why, "could not write to the ledger in Garage; retrying");
                 shared.context.actions.count("CreateAdminToken", "unknown");
                 *ledger = Some(Err(why));

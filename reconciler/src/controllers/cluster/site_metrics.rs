@@ -73,7 +73,7 @@ impl SiteMetrics {
                 .as_ref()
                 .and_then(Federation::holder)
                 .map(|(site, turn)| (site.zone.clone(), turn.since));
-            self.essential_sites = federation.map(|it| it.essential_sites).unwrap_or_default();
+            self.essential_sites = federation.map_or_default(|it| it.essential_sites);
         }
         for kind in &parts.removed_conditions {
             self.conditions.remove(kind.as_str());

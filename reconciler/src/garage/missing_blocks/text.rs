@@ -4,13 +4,16 @@ use std::fmt::Write as _;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::text::units::count;
+use icu_properties::CodePointMapData;
+use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
 
 use super::{Block, Extent, Object, Report, State};
 
 /// Whether a character would control a terminal, reorder the text around it or be invisible.
 fn is_unprintable(c: char) -> bool {
-    // The standard library escapes a combining mark only at the start of a string.
-    if c.is_ascii() { c.is_ascii_control() } else { format!("a{c}").escape_debug().count() > 2 }
+    // `escape_debug` would also escape the combining marks that many scripts need.
+    let unprintable = GeneralCategoryGroup::Other.union(GeneralCategoryGroup::Separator);
+    c != ' ' && unprintable.contains(CodePointMapData::<GeneralCategory>::new().get(c))
 }
 
 /// The text with each unprintable character escaped, as in `\n` or `\u{1b}`.

@@ -92,7 +92,7 @@ fn outdated(input: &Input<'_>, record: &ContentProof, redundant: Redundant<'_>) 
 
 fn scrubbing(record: &ContentProof, waits_for: Option<&str>) -> Condition {
     let done = record.nodes.iter().filter(|node| node.ended_at.is_some()).count();
-    let failures = failures(record).map(|failures| format!("; {failures}")).unwrap_or_default();
+    let failures = failures(record).map_or_default(|failures| format!("; {failures}"));
     let so_far = format!("{done} of {} done{}{failures}", count(record.nodes.len(), "node"), found(record));
     match (waits_for, &record.current) {
         (Some(what), _) => Condition::no(Reason::Waiting, format!("waiting for {what}; {so_far}")),

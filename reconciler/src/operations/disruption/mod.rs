@@ -259,7 +259,7 @@ pub(crate) fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap
         let machine = Machine {
             name: node.name_any(),
             is_ready: ready_condition(node).is_none_or(|ready| ready.status == "True"),
-            boot_id: info.map(|info| info.boot_id.clone()).unwrap_or_default(),
+            boot_id: info.map_or_default(|info| info.boot_id.clone()),
         };
         Some((id, machine))
     };

@@ -28,9 +28,7 @@ pub(super) fn of(change: &FactorChange, waits_for: &str, facts: &Facts<'_>) -> C
     let FactorChange { from, to, phase, .. } = change;
     // N158: admission cannot warn of the members that the request itself creates.
     let nodes = facts.members.iter().flatten().filter_map(|member| member.node.as_deref());
-    let note = holdfast_crds::storage::placement::shared_node(nodes)
-        .map(|why| format!("; {why}"))
-        .unwrap_or_default();
+    let note = holdfast_crds::storage::placement::shared_node(nodes).map_or_default(|why| format!("; {why}"));
     let (reason, state) = match phase {
         Phase::Completed => return Condition::yes(Reason::Completed, completed(change) + &note),
         Phase::RolledBack => {
@@ -74,6 +72,6 @@ fn completed(change: &FactorChange) -> String {
     format!(
         "the factor was raised from {from} to {to}, and a proof found every new copy at {}{}",
         change.phase_started_at,
-        downtime.map(|seconds| format!(". Clients were not served for {seconds} s")).unwrap_or_default()
+        downtime.map_or_default(|seconds| format!(". Clients were not served for {seconds} s"))
     )
 }

@@ -167,7 +167,7 @@ impl<'a> Run<'a> {
             || facts.layout().is_some()
             || facts.now.seconds_since(self.change.phase_started_at) < APPLIED_WITHIN
         {
-            let at = evidence.applied_on.map(|at| at.short()).unwrap_or_default();
+            let at = evidence.applied_on.map_or_default(|at| at.short());
             return Err(format!("node {at} has not reported the new layout"));
         }
         let message = self.enter(Phase::Restarting, "the new layout was not applied");

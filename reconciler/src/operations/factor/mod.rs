@@ -345,7 +345,7 @@ impl Run<'_> {
     }
 
     fn ledger_error(&self) -> String {
-        self.facts.ledger_error.map(|error| format!(" (ListAdminTokens: {error})")).unwrap_or_default()
+        self.facts.ledger_error.map_or_default(|error| format!(" (ListAdminTokens: {error})"))
     }
 
     fn roll_back(&mut self, members: &[Member]) -> Advanced {

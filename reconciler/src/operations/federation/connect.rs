@@ -185,7 +185,7 @@ impl Connector<'_> {
         let view = &self.observation.kubernetes;
         let network = view.cluster.spec.network.as_ref();
         let role = self.role_of(id);
-        let tags = role.map(|role| role.tags.as_slice()).unwrap_or_default();
+        let tags = role.map_or_default(|role| role.tags.as_slice());
         let states =
             || self.remotes().filter_map(|(_, remote)| remote.nodes.get(&id)).filter(|node| node.is_up);
 

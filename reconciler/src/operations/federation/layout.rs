@@ -84,7 +84,7 @@ pub(super) fn guard(input: &Input<'_>) -> Guarded {
         let objection = (survey.conflict())
             .or_else(|| survey.no_writer())
             .or_else(|| survey.writers().first()?.objection.clone());
-        let objection = objection.map(|why| format!(", which waits: {why}")).unwrap_or_default();
+        let objection = objection.map_or_default(|why| format!(", which waits: {why}"));
         format!(". The layout is changed by the Writer{objection}")
     });
     let is_wanted = input.changes_roles || is_writer && maintenance.actions.iter().any(Action::changes_roles);

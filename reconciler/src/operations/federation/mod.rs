@@ -216,8 +216,7 @@ fn describe_site(input: &Input<'_>, own: &mut SiteReport) {
     let is_valid = input.proof.condition.as_ref().is_some_and(Condition::is_true);
     let verification = redundancy.and_then(|it| it.verification.as_ref());
     let valid = verification.filter(|it| is_valid && it.layout_version == Some(own.layout_version));
-    (own.verified_at, own.proof_started_at) =
-        valid.map(|it| (it.verified_at, it.started_at)).unwrap_or_default();
+    (own.verified_at, own.proof_started_at) = valid.map_or_default(|it| (it.verified_at, it.started_at));
 
     let views = garage
         .peer_views

@@ -129,7 +129,7 @@ impl Findings {
             if survey.record.is_skipped(site) {
                 self.remark(format!("{} is skipped until it reports again", site.title()));
             } else if is_known && survey.is_silent(site) {
-                let since = site.reported_at.map(|at| format!(" since {at}")).unwrap_or_default();
+                let since = site.reported_at.map_or_default(|at| format!(" since {at}"));
                 self.problem(
                     Reason::SiteSilent,
                     format!("{} has not reported{since}. {}", site.title(), Survey::if_gone(site)),

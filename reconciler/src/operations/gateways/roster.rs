@@ -177,7 +177,7 @@ fn process<'a>(facts: &GatewayFacts<'a>, pod: &Pod) -> Option<Process<'a>> {
     // An older answer may have come from the previous process.
     let within =
         if is_admitted(pod) { u64::MAX } else { facts.now.seconds_since(run.first_seen).unsigned_abs() };
-    let reached_by = facts.storage.map(|it| it.hearing(id, within)).unwrap_or_default();
+    let reached_by = facts.storage.map_or_default(|it| it.hearing(id, within));
     if let Some((viewer, counts)) = &facts.answers.failed_syncs {
         let count = counts.get(&id).filter(|_| reached_by.contains(viewer)).map(|it| (*viewer, *it));
         let has_risen =

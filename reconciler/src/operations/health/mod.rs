@@ -42,7 +42,7 @@ pub(crate) fn workers<'a>(facts: &Facts<'a>, id: NodeId) -> Option<&'a [Worker]>
 
 /// Identifies a node's process. Empty if it is unknown.
 pub(crate) fn process(facts: &Facts<'_>, id: NodeId) -> String {
-    facts.site.pods.get(&id).map(|pod| format!("{}/{}", pod.uid, pod.restarts)).unwrap_or_default()
+    facts.site.pods.get(&id).map_or_default(|pod| format!("{}/{}", pod.uid, pod.restarts))
 }
 
 /// W1. The two counts are read at different moments, so each is compared with its value at the start of the process, and their

@@ -193,7 +193,7 @@ pub(super) fn listed(items: impl Iterator<Item = String>) -> String {
 
 /// The end of a proof that leaves a member out.
 fn without(evaluation: &Evaluation<'_>) -> String {
-    let out = evaluation.facts.without.map(|id| id.short()).unwrap_or_default();
+    let out = evaluation.facts.without.map_or_default(|id| id.short());
     format!(
         "storage node {out} is out of service, and the other {} have all the data that any of them knows \
          of; check NodeLocalOutOfService before you touch its disk",

@@ -332,7 +332,7 @@ impl<'a> Facts<'a> {
     /// Names the peer with which most of a node's table syncs have failed since it started. Empty if unknown.
     pub(crate) fn failed_with(&self, node: NodeId) -> String {
         let peer = self.garage.sync_rpc_peers.get(&node);
-        peer.map(|peer| format!(", most with node {}", peer.short())).unwrap_or_default()
+        peer.map_or_default(|peer| format!(", most with node {}", peer.short()))
     }
 
     /// The seconds after which a missing block is reported, counted from the arrival of its reference on a local node.

@@ -69,7 +69,7 @@ impl Evaluation<'_> {
             Some(database) if database.engine.is_some() => return Scan::Launch,
             _ => {}
         }
-        let started = self.verification.started_at.map(|at| at.to_string()).unwrap_or_default();
+        let started = self.verification.started_at.map_or_default(|at| at.to_string());
         let code = format!("unchecked-{}", digest(&format!("{} {started}", f.site.uid)));
         if f.site.accepted_loss.as_ref() == Some(&code) {
             return Scan::Launch;
@@ -165,9 +165,9 @@ fn finding(record: &DatabaseRecord, loss: &SuspectedLoss, disk: Option<Partition
         ),
         LossSign::UnaccountedData => {
             let size = |bytes: i64| coarse_size(bytes.unsigned_abs().into());
-            let usage = disk
-                .map(|disk| format!("{} of {} are in use, and ", size(used(disk)), size(signed(disk.total))))
-                .unwrap_or_default();
+            let usage = disk.map_or_default(|disk| {
+                format!("{} of {} are in use, and ", size(used(disk)), size(signed(disk.total)))
+            });
             format!(
                 "had far more on its data disk than its database accounts for (first seen at {since}): {usage}its block count of \
                  about {now} explains at most {}. This is harmless if the rest is other files on the same file system",

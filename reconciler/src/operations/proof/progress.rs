@@ -124,7 +124,7 @@ fn observe_nodes(
     proof: Option<(&Verification, Option<i64>)>,
 ) -> Vec<NodeRedundancy> {
     let before: BTreeMap<NodeId, &NodeRedundancy> =
-        previous.map(|r| r.nodes.iter().map(|n| (n.node_id, n)).collect()).unwrap_or_default();
+        previous.map_or_default(|r| r.nodes.iter().map(|n| (n.node_id, n)).collect());
     let small = |n: i64| i32::try_from(n).unwrap_or(i32::MAX);
     let at_rest = evaluate::settled(f.core).is_ok()
         && proof.is_none_or(|(v, _)| matches!(v.phase, Phase::Idle | Phase::Verified));
@@ -188,8 +188,7 @@ const CENTURY: i64 = 100 * 365 * 86_400;
 /// is set later than any scrub, and corrected afterwards.
 pub(super) fn unscrubbed(f: &Facts<'_>, previous: Option<&Redundancy>) -> BTreeMap<NodeId, Time> {
     let before: BTreeMap<NodeId, Time> = previous
-        .map(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.no_room_seen_at?))).collect())
-        .unwrap_or_default();
+        .map_or_default(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.no_room_seen_at?))).collect());
     let trusted = f.site.clock.is_none();
     let seen_now = if trusted { f.now } else { f.now.plus_seconds(CENTURY) };
     f.nodes
@@ -232,7 +231,7 @@ impl Evaluation<'_> {
 
     /// What runs now, for messages.
     pub(super) fn describe_stage(&self) -> String {
-        let node = self.verification.current_node_id.map(|id| id.short()).unwrap_or_default();
+        let node = self.verification.current_node_id.map_or_default(|id| id.short());
         match (self.verification.phase, self.evidence.node_stage) {
             (_, Some(NodeStage::Tables)) => format!("the tables repair on node {node}"),
             (_, Some(NodeStage::Blocks)) => format!("the block repair on node {node}"),

@@ -174,7 +174,7 @@ fn format_cell(before: Phase, step: &ProofDecision) -> String {
     let Some(redundancy) = step.redundancy.as_ref() else {
         return "`status.redundancy` and the condition are removed".to_owned();
     };
-    let next = redundancy.verification.as_ref().map(|v| v.phase).unwrap_or_default();
+    let next = redundancy.verification.as_ref().map_or_default(|v| v.phase);
     let phase = if next == before { "stays".to_owned() } else { format!("**{next:?}**") };
     let condition = step.condition.as_ref().map_or_else(
         || "no condition".to_owned(),

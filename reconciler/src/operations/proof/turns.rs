@@ -81,9 +81,8 @@ impl<'a> Evaluation<'a> {
     ) -> Self {
         let mut verification = previous.and_then(|r| r.verification.clone()).unwrap_or_default();
         let evidence = verification.evidence.take().unwrap_or_default();
-        let deferred = previous
-            .map(|r| r.deferred_nodes.iter().map(|d| (d.node_id, d.clone())).collect())
-            .unwrap_or_default();
+        let deferred =
+            previous.map_or_default(|r| r.deferred_nodes.iter().map(|d| (d.node_id, d.clone())).collect());
         Self {
             facts,
             failed_reads,
@@ -99,9 +98,9 @@ impl<'a> Evaluation<'a> {
             early_end: None,
             databases: Databases::follow(facts, previous),
             unscrubbed: progress::unscrubbed(facts, previous),
-            missed_before: previous
-                .map(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.missed_writes?))).collect())
-                .unwrap_or_default(),
+            missed_before: previous.map_or_default(|r| {
+                r.nodes.iter().filter_map(|n| Some((n.node_id, n.missed_writes?))).collect()
+            }),
         }
     }
 

@@ -238,7 +238,7 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
 }
 
 fn completed(record: &MemberRebuild) -> Condition {
-    let at = record.completed_at.map(|at| format!(" at {at}")).unwrap_or_default();
+    let at = record.completed_at.map_or_default(|at| format!(" at {at}"));
     Condition::yes(Reason::Completed, format!("the members were rebuilt, and redundancy was verified{at}"))
 }
 
@@ -253,7 +253,7 @@ fn without_request(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decis
     }
     let is_open = previous.is_some_and(|record| record.completed_at.is_none());
     let mut record = MemberRebuild {
-        engine: previous.map(|record| record.engine.clone()).unwrap_or_default(),
+        engine: previous.map_or_default(|record| record.engine.clone()),
         generation: previous.map_or(0, |record| record.generation),
         target: previous.and_then(|record| record.target.clone()),
         ..MemberRebuild::default()

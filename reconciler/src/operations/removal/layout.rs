@@ -177,7 +177,7 @@ pub(super) fn settle(
     preconditions::nodes_up(facts, core, id)?;
     let next = with_copied_rows(facts, removal, id).unwrap_or_else(|| removal.clone());
     let rows = next.remaining.filter(|rows| *rows > 0).map(|rows| count(rows, "table row"));
-    let lack = rows.map(|rows| format!("; its successor lacks about {rows}")).unwrap_or_default();
+    let lack = rows.map_or_default(|rows| format!("; its successor lacks about {rows}"));
     Ok(settling(&next, &format!("{why}{lack}")))
 }
 

@@ -173,7 +173,7 @@ fn outcome(site: &Site, record: Option<&Record>) -> Option<Condition<Reason>> {
         return Some(Condition::no(Reason::Spent, format!("{what}. {again}")));
     };
     let subject = text::subject(record);
-    let successor = record.successor.as_ref().map(|it| format!(" with those of {it}")).unwrap_or_default();
+    let successor = record.successor.as_ref().map_or_default(|it| format!(" with those of {it}"));
     let done = format!(
         "replaced {subject} (old identity {}){successor}, and verified redundancy at {}",
         record.identity.short(),

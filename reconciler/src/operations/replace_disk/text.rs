@@ -27,8 +27,8 @@ pub fn subject(record: &Record) -> String {
 /// What a step does.
 pub fn title(record: &Record, step: Step) -> String {
     let swap = record.swap();
-    let place = swap.to_node.map(|node| format!(" on Node {node}")).unwrap_or_default();
-    let successor = record.successor.as_ref().map(ToString::to_string).unwrap_or_default();
+    let place = swap.to_node.map_or_default(|node| format!(" on Node {node}"));
+    let successor = record.successor.as_ref().map_or_default(ToString::to_string);
     match step {
         Step::NewDisks if record.successor.is_some() => {
             format!(

@@ -280,7 +280,7 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
         step.record.settled_nodes.clone_from(&facts.pools.written_nodes);
         return returned(facts, members, step);
     }
-    let but_first = facts.pools.obstacle.as_ref().map(|why| format!(". For now, {why}")).unwrap_or_default();
+    let but_first = facts.pools.obstacle.as_ref().map_or_default(|why| format!(". For now, {why}"));
     if facts.pools.by_hand && facts.no_spare.is_none() {
         return Err((
             Reason::OnDelete,

@@ -281,11 +281,7 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
             .network
             .as_ref()
             .and_then(|network| network.rpc_public_addr_template.clone()),
-        template: pool
-            .pod_template
-            .as_ref()
-            .map(|it| template(&it.pod, &it.env, &it.env_from))
-            .unwrap_or_default(),
+        template: pool.pod_template.as_ref().map_or_default(|it| template(&it.pod, &it.env, &it.env_from)),
         image: image.to_owned(),
         withheld_image: None,
         newest: None,

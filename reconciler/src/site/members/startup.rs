@@ -42,7 +42,7 @@ pub(crate) fn held(member: &MemberName, ended: bool) -> Problem {
 pub(crate) fn scheduler_says(pod: &Pod) -> String {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let why = conditions.filter(|c| c.type_ == "PodScheduled").find_map(|c| c.message.as_deref());
-    why.map(|why| format!(": {}", why.trim_end_matches('.'))).unwrap_or_default()
+    why.map_or_default(|why| format!(": {}", why.trim_end_matches('.')))
 }
 
 /// A process that runs but has not reported its identity.

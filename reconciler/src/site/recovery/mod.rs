@@ -80,10 +80,10 @@ impl Past {
         let old = ending.and_then(|maintenance| Some(maintenance.replacement.as_ref()?.old_node_id));
         replaced_identities.extend(old.filter(|id| !replaced_identities.contains(id)));
         Self {
-            removed: cluster.member_removal().map(|record| record.removed.clone()).unwrap_or_default(),
+            removed: cluster.member_removal().map_or_default(|record| record.removed.clone()),
             replaced_identities,
-            group_members: cluster.status.as_ref().map(|it| it.group_members.clone()).unwrap_or_default(),
-            kept_volumes: cluster.status.as_ref().map(|it| it.kept_volumes.clone()).unwrap_or_default(),
+            group_members: cluster.status.as_ref().map_or_default(|it| it.group_members.clone()),
+            kept_volumes: cluster.status.as_ref().map_or_default(|it| it.kept_volumes.clone()),
         }
     }
 

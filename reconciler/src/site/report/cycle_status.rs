@@ -34,7 +34,7 @@ pub(super) fn add(changes: &mut Map<String, Value>, view: &KubernetesView, name:
 }
 
 fn under_way(view: &KubernetesView, record: &Record) -> (Condition<Reason>, [Value; 3]) {
-    let name = record.successor.as_ref().map(ToString::to_string).unwrap_or_default();
+    let name = record.successor.as_ref().map_or_default(ToString::to_string);
     let id = view.garage_nodes.as_ref().and_then(|nodes| nodes.get(&name)?.node_id());
     let (reason, phase, what) = match record.step {
         Step::Move => (Reason::SiblingSyncing, "Syncing", "gets its data"),
@@ -42,7 +42,7 @@ fn under_way(view: &KubernetesView, record: &Record) -> (Condition<Reason>, [Val
         Step::Cancel => (Reason::Cancelling, "Syncing", "is being removed again"),
         _ => (Reason::SiblingProvisioning, "Provisioning", "is being created"),
     };
-    let identity = id.map(|id| format!(" ({})", id.short())).unwrap_or_default();
+    let identity = id.map_or_default(|id| format!(" ({})", id.short()));
     let message = format!("its successor {name}{identity} {what}; see DiskReplaced of the GarageCluster");
     let reported =
         view.cluster.status.as_ref().and_then(|it| it.condition(ConditionType::DiskReplaced.as_str()));

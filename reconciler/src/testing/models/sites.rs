@@ -137,7 +137,7 @@ impl Site {
     }
 
     fn phase(&self) -> Phase {
-        self.stored.verification().map(|v| v.phase).unwrap_or_default()
+        self.stored.verification().map_or_default(|v| v.phase)
     }
 }
 

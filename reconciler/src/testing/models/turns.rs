@@ -369,7 +369,7 @@ impl Turns {
 
     fn phase(world: &World) -> Phase {
         let verification = world.stored.verification();
-        verification.map(|v| v.phase).unwrap_or_default()
+        verification.map_or_default(|v| v.phase)
     }
 
     /// The running repairs of the requested proof. Those of an earlier proof may overlap with its first: a tables repair
@@ -390,9 +390,8 @@ impl Turns {
         let mut world = world.clone();
         world.token += 1;
         (world.reconcile, world.reconciles) = (None, 0);
-        for at in 0..NODES {
-            world.nodes[at].alive = true;
-            world.nodes[at].seen = true;
+        for node in &mut world.nodes {
+            (node.alive, node.seen) = (true, true);
         }
         for _ in 0..40 {
             for action in [Action::Reads, Action::Writes, Action::Launches, Action::Records] {

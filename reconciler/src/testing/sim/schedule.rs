@@ -485,7 +485,7 @@ fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
             "{:?} {}: {}",
             w.phase(),
             w.reason(),
-            w.site.condition.as_ref().map(|c| c.message.clone()).unwrap_or_default()
+            w.site.condition.as_ref().map_or_default(|c| c.message.clone())
         )));
     }
     // Queues run dry, then nothing is written and nothing launched.

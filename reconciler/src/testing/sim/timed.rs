@@ -10,7 +10,7 @@ use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
 use crate::operations::proof::{self, Spent};
 
 /// A proof that takes longer is left where it is.
-const LONGEST: Duration = Duration::from_secs(24 * 3600);
+const LONGEST: Duration = Duration::from_hours(24);
 
 /// When reconciles run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -145,7 +145,7 @@ impl World {
 
     /// The phase, for short.
     pub fn phase(&self) -> Phase {
-        self.stored.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase).unwrap_or_default()
+        self.stored.as_ref().and_then(|r| r.verification.as_ref()).map_or_default(|v| v.phase)
     }
 
     /// The reason of the condition, for short.

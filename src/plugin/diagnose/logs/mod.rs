@@ -124,7 +124,7 @@ impl<'a> Selection<'a> {
         }
         let name = crate::operands::site(api, arguments.cluster.as_deref()).await?;
         let site = api.site(&name).await?;
-        let mut gateways = site.cluster.gateways().map(|it| it.nodes.clone()).unwrap_or_default();
+        let mut gateways = site.cluster.gateways().map_or_default(|it| it.nodes.clone());
         gateways.retain(|it| arguments.member.is_empty() || arguments.member.contains(&it.name));
         let members = if arguments.member.is_empty() {
             site.members().filter_map(GarageNode::member).collect()

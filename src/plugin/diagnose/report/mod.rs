@@ -135,10 +135,8 @@ fn files(
 }
 
 fn readme(arguments: &Arguments, now: Timestamp) -> String {
-    let since = arguments
-        .since
-        .map(|since| format!(", and none older than {} s", since.as_secs()))
-        .unwrap_or_default();
+    let since =
+        arguments.since.map_or_default(|since| format!(", and none older than {} s", since.as_secs()));
     format!(
         "Written by kubectl-holdfast {} at {now:.0}.\n\
          \n\

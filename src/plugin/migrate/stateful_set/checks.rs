@@ -221,7 +221,7 @@ pub(crate) fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mu
     }
     let unseen =
         answers().find_map(|(viewer, view)| Some((viewer, answers().find(|(_, it)| !view.sees(it.id))?.0)));
-    let pod = |member: &Member<'_>| member.pod().map(name).unwrap_or_default().to_owned();
+    let pod = |member: &Member<'_>| member.pod().map_or_default(name).to_owned();
     waits.extend(
         unseen.map(|(viewer, other)| format!("Pod {} is not connected to Pod {}", pod(viewer), pod(other))),
     );

@@ -261,10 +261,10 @@ pub(crate) fn verdict(site: &Site) -> Verdict {
             Verdict::Nothing("no change of the replication factor is requested".to_owned())
         }
         Some((FactorPhase::Completed, done)) if request.is_none_or(|it| it == done) => {
-            Verdict::Reached(reported.map(words).unwrap_or_default())
+            Verdict::Reached(reported.map_or_default(words))
         }
         Some((FactorPhase::RolledBack, undone)) if request.is_none_or(|it| it.to == undone.from) => {
-            Verdict::Reached(reported.map(words).unwrap_or_default())
+            Verdict::Reached(reported.map_or_default(words))
         }
         Some((FactorPhase::Completed | FactorPhase::RolledBack, _)) | None if is_unseen => {
             Verdict::Waiting("the operator has not seen the request yet".to_owned())

@@ -76,7 +76,7 @@ fn patch(node: &GarageNode, plan: &Plan) -> Value {
 }
 
 fn name(node: &GarageNode) -> String {
-    node.member().map(|member| member.to_string()).unwrap_or_default()
+    node.member().map_or_default(|member| member.to_string())
 }
 
 fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {

@@ -52,7 +52,7 @@ pub(crate) fn case(record: &Record, fault: Option<Fault>) -> String {
 
 /// The plan that is shown before the question. `old` are the disks that are replaced.
 pub(crate) fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time) -> String {
-    let node = record.node.as_ref().map(|node| format!(" (Node {node})")).unwrap_or_default();
+    let node = record.node.as_ref().map_or_default(|node| format!(" (Node {node})"));
     let mut text = format!("{}: replace {}{node}\n{case}\n\n", site.name(), subject(record));
     for (index, step) in record.steps().into_iter().enumerate() {
         let done = if step < record.step { " (done)" } else { "" };
@@ -122,7 +122,7 @@ pub(crate) fn result(site: &Site, record: &Record, machine: Machine) -> String {
     let member = record.member.to_string();
     match &site.volumes {
         _ if record.successor.is_some() => {
-            let successor = record.successor.as_ref().map(ToString::to_string).unwrap_or_default();
+            let successor = record.successor.as_ref().map_or_default(ToString::to_string);
             let _ = writeln!(
                 text,
                 "{successor} has its place now. {}",
@@ -178,8 +178,9 @@ fn kept_claims(site: &Site, member: &str) -> String {
 
 fn how_to_untaint(record: &Record, machine: Machine) -> String {
     let node = record.node.as_ref().filter(|_| machine == Machine::DeclaredOff);
-    node.map(|node| format!("If Node {node} returns, run `{}`.\n", Machine::untaint_command(node.as_str())))
-        .unwrap_or_default()
+    node.map_or_default(|node| {
+        format!("If Node {node} returns, run `{}`.\n", Machine::untaint_command(node.as_str()))
+    })
 }
 
 /// The result of a cancellation.

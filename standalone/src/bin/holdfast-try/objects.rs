@@ -23,7 +23,7 @@ impl Objects {
     /// Makes the bucket.
     pub(crate) async fn create(garages: &Garages) -> Result<Self, Error> {
         // reqwest needs a TLS provider even for plain HTTP. This fails only if one is installed already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = holdfast_reconciler::garage::crypto_provider().install_default();
         let http = reqwest::Client::builder()
             .tls_certs_only([])
             .timeout(Duration::from_secs(30))

@@ -38,12 +38,12 @@ fn site(seed: u64, lost: bool) -> World {
     let version = if seed.is_multiple_of(3) { GarageVersion::V200 } else { GarageVersion::V250 };
     let mut garage = Garage::new(seed, version, 4, 0);
     garage.anti_entropy = true;
-    for x in 0..LEAVING {
+    for (x, node) in garage.nodes[..LEAVING].iter_mut().enumerate() {
         if lost {
-            garage.nodes[x].blocks &= !(1 << x);
+            node.blocks &= !(1 << x);
         } else {
-            garage.nodes[x].blocks &= !0b011;
-            garage.nodes[x].items &= !0b001;
+            node.blocks &= !0b011;
+            node.items &= !0b001;
         }
     }
     if lost {

@@ -116,8 +116,7 @@ impl Member {
             found.push(Box::pin(find(api, site, one)).await?);
         }
         // Its own GarageNode has no UID yet.
-        let declared =
-            Some((self.declared.as_ref().map(|(uid, _)| uid.clone()).unwrap_or_default(), volumes));
+        let declared = Some((self.declared.as_ref().map_or_default(|(uid, _)| uid.clone()), volumes));
         Ok(Self {
             name: name.clone(),
             workload,

@@ -97,7 +97,7 @@ impl Supply {
                     "StorageClass {} {state}, and there is no free PersistentVolume of {} or more{}; create one for each new claim",
                     Quoted(&class),
                     requested(claim).unwrap_or_default(),
-                    node.map(|node| format!(" on Node {}", node.name_any())).unwrap_or_default()
+                    node.map_or_default(|node| format!(" on Node {}", node.name_any()))
                 ));
             };
             free.remove(index);

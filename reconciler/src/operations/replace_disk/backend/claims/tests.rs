@@ -113,11 +113,7 @@ fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
         nodes: (1..=3).map(|n| (format!("kn-{n}"), from_value(node("True")).unwrap())).collect(),
     };
     let advice_for = |members: &[u8], status: &Value| {
-        machines(members)
-            .notices(&site(&json!({}), status))
-            .pop()
-            .map(|notice| notice.message)
-            .unwrap_or_default()
+        machines(members).notices(&site(&json!({}), status)).pop().map_or_default(|notice| notice.message)
     };
     let mut safe = status("NodeLocalOutOfService", "True");
     safe["nodeLocalService"] = service("OutOfService");
