@@ -367,7 +367,27 @@ pub(crate) async fn another_garage_gets_other_keys_and_a_restored_one_reports_re
     check("https://two.example").await?;
     world.until(CLUSTER, "again/nas", |handle| condition(handle, "UnownedKeys").is_null()).await?;
     world.until(KEY, "again/narrowed", |key| !has_returned(key)).await?;
-    prune(&world, &["again"]).await
+    prune(&world, &["again"]).await?;
+    a_new_bucket_goes_to_the_new_address(&world, &other).await
+}
+
+/// The operator has just connected to the old address, through a second handle that does not change itself.
+async fn a_new_bucket_goes_to_the_new_address(world: &World, other: &Empty) -> Result {
+    let mut site = [&[namespace("moved")], &handle(world, "moved", &world.site.token, "ab")[..]].concat();
+    let mut indirect = site[2].clone();
+    indirect["metadata"]["name"] = json!("indirect");
+    indirect["spec"]["connectTo"] = json!({"clusterRef": {"name": "nas"}});
+    world.apply(&[&site[..], &[indirect]].concat()).await?;
+    world.until(CLUSTER, "moved/indirect", |handle| handle["status"]["phase"] == "Running").await?;
+
+    site[2]["spec"]["connectTo"]["adminApiEndpoint"] = json!(other.url);
+    let bucket = object(BUCKET, "moved/arrivals", json!({"clusterRef": {"name": "indirect"}}));
+    world.apply(&[site[2].clone(), bucket]).await?;
+    let bucket = world.ready(BUCKET, "moved/arrivals").await?;
+    let listed = other.call("ListBuckets", None).await?;
+    assert!(listed.as_array().unwrap().iter().any(|it| it["id"] == bucket["status"]["bucketId"]), "{listed}");
+    world.delete(CLUSTER, "moved/indirect").await?;
+    prune(world, &["moved"]).await
 }
 
 pub(crate) async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {

@@ -56,10 +56,13 @@ pub(super) fn remote(cluster: &GarageCluster) -> Option<&ConnectTo> {
     cluster.spec.connect_to.as_ref().filter(|_| cluster.spec.storage.is_none())
 }
 
+async fn find(shared: &Shared, name: &Name) -> Result<Option<DynamicObject>, Failure> {
+    shared.get(Kind::Handle, name).await.map_err(|failure| Failure::cluster(failure.message))
+}
+
 async fn read(shared: &Shared, name: &Name) -> Result<GarageCluster, Failure> {
     let missing = || Failure::cluster(format!("GarageCluster {name} does not exist; create it"));
-    let stored = shared.get(Kind::Handle, name).await.map_err(|failure| Failure::cluster(failure.message))?;
-    let cluster = parse(stored.ok_or_else(missing)?)?;
+    let cluster = parse(find(shared, name).await?.ok_or_else(missing)?)?;
     if cluster.metadata.deletion_timestamp.is_some() {
         let failure = Failure::cluster(format!("GarageCluster {name} is being deleted"));
         return Err(Failure { reason: AccessReason::ClusterDeleting, ..failure });
@@ -75,6 +78,22 @@ fn misconfigured(name: &Name, what: &str) -> Failure {
 /// The GarageCluster that a handle refers to.
 fn sibling(handle: &GarageCluster) -> Option<&ConnectToClusterRef> {
     remote(handle).filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())?.cluster_ref.as_ref()
+}
+
+/// The UID and generation of a GarageCluster, and of the one that it refers to. One that does not exist has no entry.
+pub(super) type Generations = Vec<(Option<String>, Option<i64>)>;
+
+pub(super) async fn generations(shared: &Shared, name: &Name) -> Result<Generations, Failure> {
+    let of = |stored: &DynamicObject| (stored.metadata.uid.clone(), stored.metadata.generation);
+    let Some(stored) = find(shared, name).await? else { return Ok(Vec::new()) };
+    let mut generations = vec![of(&stored)];
+    // `connect` reports a cluster that cannot be parsed, and an invalid name.
+    if let Ok(named) = parse(stored)
+        && let Some(other) = sibling(&named).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))
+    {
+        generations.extend(find(shared, &Name::new(&name.namespace, &other.name)).await?.as_ref().map(of));
+    }
+    Ok(generations)
 }
 
 /// F23: why a site has no say about buckets and keys. Its successor has the same evidence.

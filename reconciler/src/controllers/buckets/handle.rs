@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::connect::{parse, remote};
 use super::session::Session;
-use super::{Kind, Shared, lock, triggers};
+use super::{Kind, Shared, lock};
 use crate::buckets::pace::{Need, Priority};
 use crate::buckets::{Failure, set_condition};
 
@@ -32,11 +32,6 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
     }
     let mut session =
         Session::enter(shared, name, (Kind::Handle, name), |_| Need::alone(Priority::Edit)).await;
-    // The spec contains the addresses that generated Secrets show.
-    if session.follow((cluster.metadata.uid.clone(), cluster.metadata.generation)) {
-        triggers::of_cluster(shared, name);
-        shared.enqueue(Kind::Unowned, name);
-    }
     if !is_handle {
         // B30: a new connection notices when the members have restarted with other addresses.
         let is_settled = session.connect().await.is_ok_and(|it| !it.awaits_restart);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::connect::Connection;
+use super::connect::{Connection, Generations};
 use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::secret::Addresses;
 use crate::buckets::{Failure, Listing, import};
@@ -20,8 +20,8 @@ pub(super) const LEDGER: &str = "ListAdminTokens";
 
 #[derive(Default)]
 pub(super) struct Memory {
-    /// The UID and generation of the GarageCluster that objects were last reconciled against.
-    pub generation: Option<(Option<String>, Option<i64>)>,
+    /// What objects were last reconciled against.
+    pub generation: Option<Generations>,
     pub connection: Option<(Instant, Result<Arc<Connection>, Failure>)>,
     /// Those of the last connection that was made.
     pub addresses: Option<Addresses>,

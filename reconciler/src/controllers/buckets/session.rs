@@ -7,7 +7,7 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
 
-use super::connect::{Connection, connect};
+use super::connect::{Connection, connect, generations};
 use super::gate::{Gate, Hold, Turn};
 use super::memory::{BUCKETS, KEYS, LEDGER, Memory};
 use super::{Kind, Shared, lock, triggers};
@@ -41,6 +41,7 @@ pub(super) struct Session<'a> {
     asked: Instant,
     /// How many buckets the key that is being reconciled has.
     pub size: usize,
+    has_read_cluster: bool,
     gate: Arc<Gate>,
     turn: Option<Turn>,
     locked: Option<OwnedMutexGuard<Memory>>,
@@ -152,6 +153,7 @@ impl<'a> Session<'a> {
             by,
             asked,
             size: 0,
+            has_read_cluster: false,
             gate,
             turn: Some(turn),
             locked: None,
@@ -237,22 +239,28 @@ impl<'a> Session<'a> {
         self.memory.set_masked(self.shared.decide(Directory::masked_ids));
     }
 
-    /// Notes the cluster's UID and generation, and returns whether they have changed.
-    pub(super) fn follow(&mut self, generation: (Option<String>, Option<i64>)) -> bool {
-        let is_changed = self.memory.generation.as_ref().is_some_and(|known| *known != generation);
-        self.memory.generation = Some(generation);
-        if is_changed {
+    /// Forgets every answer if the cluster has changed, because it may name another Garage now (B7). The cluster is read from the API
+    /// server, because its watch can be behind that of an object that was applied together with it.
+    async fn follow_cluster(&mut self) -> Result<(), Failure> {
+        let current = Box::pin(generations(self.shared, &self.cluster)).await?;
+        if self.memory.generation.replace(current.clone()).is_some_and(|known| known != current) {
             self.memory.reset();
-            // It may be another Garage now.
             self.memory.obsolete.clear();
             self.memory.missing.clear();
             self.memory.ledger_error = None;
+            // The spec also contains the addresses that generated Secrets show.
+            triggers::of_cluster(self.shared, &self.cluster);
+            self.shared.enqueue(Kind::Unowned, &self.cluster);
         }
-        is_changed
+        Ok(())
     }
 
     pub(super) async fn connect(&mut self) -> Result<Arc<Connection>, Failure> {
         self.shared.decide(|directory| check_namespace(&self.cluster, directory))?;
+        if !self.has_read_cluster {
+            self.follow_cluster().await?;
+            self.has_read_cluster = true;
+        }
         let memory = &mut self.memory;
         if let Some((at, known)) = &memory.connection
             && at.elapsed()
@@ -275,8 +283,6 @@ impl<'a> Session<'a> {
             memory.lists.clear();
         }
         if let Ok(connection) = &connection {
-            let named = &connection.named.metadata;
-            memory.generation.get_or_insert_with(|| (named.uid.clone(), named.generation));
             match memory.addresses.replace(connection.addresses.clone()) {
                 Some(before) if before != connection.addresses => {
                     triggers::of_cluster(self.shared, &self.cluster);
