@@ -80,6 +80,12 @@ fn sibling(handle: &GarageCluster) -> Option<&ConnectToClusterRef> {
     remote(handle).filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())?.cluster_ref.as_ref()
 }
 
+/// The name of that cluster, unless it is invalid.
+fn sibling_name(handle: &GarageCluster) -> Option<Name> {
+    let other = sibling(handle).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))?;
+    Some(Name::new(&Name::of(handle).namespace, &other.name))
+}
+
 /// The UID and generation of a GarageCluster, and of the one that it refers to. One that does not exist has no entry.
 pub(super) type Generations = Vec<(Option<String>, Option<i64>)>;
 
@@ -88,10 +94,8 @@ pub(super) async fn generations(shared: &Shared, name: &Name) -> Result<Generati
     let Some(stored) = find(shared, name).await? else { return Ok(Vec::new()) };
     let mut generations = vec![of(&stored)];
     // `connect` reports a cluster that cannot be parsed, and an invalid name.
-    if let Ok(named) = parse(stored)
-        && let Some(other) = sibling(&named).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))
-    {
-        generations.extend(find(shared, &Name::new(&name.namespace, &other.name)).await?.as_ref().map(of));
+    if let Some(other) = parse(stored).ok().as_ref().and_then(sibling_name) {
+        generations.extend(find(shared, &other).await?.as_ref().map(of));
     }
     Ok(generations)
 }
@@ -121,11 +125,7 @@ pub(super) async fn leaving(
         return Ok(Some(format!("the namespace of GarageCluster {cluster} is being deleted")));
     }
     let named = parse(stored)?;
-    let Some(other) = sibling(&named).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))
-    else {
-        return Ok(given_up(&named));
-    };
-    let other = Name::new(&cluster.namespace, &other.name);
+    let Some(other) = sibling_name(&named) else { return Ok(given_up(&named)) };
     let target = shared.get(Kind::Handle, &other).await?;
     Ok(gone(&other).filter(|_| target.is_none_or(|target| target.metadata.deletion_timestamp.is_some())))
 }
