@@ -231,7 +231,8 @@ fn each_next_step_says_how_to_continue() {
 
 #[test]
 fn a_command_in_the_message_of_a_hold_is_completed() {
-    let message = "run `kubectl holdfast hold --unverified`, or `kubectl holdfast verify`";
+    let message =
+        "run `kubectl holdfast hold CLUSTER MEMBER --unverified`, or `kubectl holdfast verify CLUSTER`";
     let site = reporting(ON_CLAIMS, "NodeLocalOutOfService", "WaitingForHealth", message);
     let expected = "run `kubectl holdfast hold -n objects site-a n2 --unverified`, or `kubectl holdfast verify -n objects site-a`";
     assert_eq!(evaluate(&site, Goal::Hold).message(), format!("WaitingForHealth: {expected}"));

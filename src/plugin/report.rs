@@ -380,7 +380,7 @@ fn condition(
         && !is_hold_requested(cluster);
     let known = explain(&c.type_, &c.reason).filter(|e| e.status == c.status);
     let weight = if outdated { Some(Urgency::Waiting) } else { known.map(|e| e.urgency) };
-    let step = known.filter(|e| e.next != "Nothing.").map(|e| advice::step(e, c, cluster, nodes));
+    let step = known.filter(|e| e.has_steps()).map(|e| advice::step(e, c, cluster, nodes));
     Condition {
         kind: c.type_.clone(),
         status: c.status.clone(),

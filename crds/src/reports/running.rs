@@ -160,7 +160,7 @@ impl Difference {
         if let Some(request) = self.as_request() {
             return format!(
                 "set {} back to {}, which the members run with. It is {}, and {}. To raise it, also set the annotation {RAISE_FACTOR} \
-                 to {request}, or run `kubectl holdfast raise-factor`; that needs downtime",
+                 to {request}, or run `kubectl holdfast raise-factor CLUSTER`; that needs downtime",
                 self.field(),
                 self.running,
                 self.requested,

@@ -348,7 +348,7 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
         }
     };
     let instead = if cluster.remedies().permit(Remedy::ReplaceDisk) {
-        ". `kubectl holdfast replace-disk` needs no hold for a disk that works"
+        ". `kubectl holdfast replace-disk CLUSTER MEMBER` needs no hold for a disk that works"
     } else {
         ""
     };

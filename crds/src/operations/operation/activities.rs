@@ -144,7 +144,7 @@ impl<'a> Stored<'a> {
     }
 
     fn disk(&self) -> Option<Activity> {
-        const ADVICE: &str = "wait until DiskReplaced is True, or end it with `kubectl holdfast cancel` or by removing its request";
+        const ADVICE: &str = "wait until DiskReplaced is True, or end it with `kubectl holdfast cancel CLUSTER` or by removing its request";
         let Ok(record) = Record::of(self.cluster) else {
             let what = format!("the annotation {REPLACE_DISK} cannot be read");
             return Some(Activity::new(
@@ -156,8 +156,7 @@ impl<'a> Stored<'a> {
         };
         let record = record.filter(|record| !record.is_over(self.cluster))?;
         let (stage, what, advice) = if record.is_paused() {
-            let advice =
-                "resume it with `kubectl holdfast replace-disk`, or end it with `kubectl holdfast cancel`";
+            let advice = "resume it with `kubectl holdfast replace-disk CLUSTER MEMBER`, or end it with `kubectl holdfast cancel CLUSTER`";
             (Stage::Paused, format!("the replacement of a disk of {} is not finished", record.member), advice)
         } else {
             (Stage::Running, format!("a disk of {} is being replaced", record.member), ADVICE)
@@ -187,7 +186,7 @@ impl<'a> Stored<'a> {
     }
 
     fn rebuild(&self) -> Option<Activity> {
-        const PAUSE: &str = "finish it, or pause it with `kubectl holdfast rebuild --pause`";
+        const PAUSE: &str = "finish it, or pause it with `kubectl holdfast rebuild CLUSTER --pause`";
         let (rebuild, record) = (self.cluster.rebuild(), self.cluster.member_rebuild());
         let (stage, what, advice) = match (rebuild.has_turn, rebuild.is_requested, rebuild.is_paused) {
             (true, ..) => (Stage::Running, "a rolling rebuild is under way", PAUSE),

@@ -1,9 +1,14 @@
 //! The meaning and the next step of every condition reason. `kubectl holdfast` and the generated reference page both read
 //! this table.
 
-mod claims;
+mod step;
 
+use self::step::{Operands, Step, Words};
+use crate::ids::MemberName;
+use crate::operations::remedies::Remedy::{RemoveLost, ReplaceDisk, Rescue};
 use crate::reports::conditions::ConditionType;
+
+pub use step::Target;
 
 /// Whether an administrator has to act on a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,23 +48,33 @@ pub struct Explanation {
     pub urgency: Urgency,
     /// What it means, in a sentence.
     pub meaning: &'static str,
-    /// The next step, in a sentence or two. See also [`Self::next_on_claims`].
-    pub next: &'static str,
+    /// What to do, in order.
+    steps: &'static [Step],
+    /// The steps for a member on claims, if `steps` fit only a member of a pool.
+    steps_on_claims: &'static [Step],
 }
 
 impl Explanation {
-    /// The next step for a member on claims, where `next` fits only a member of a pool.
-    pub fn next_on_claims(&self) -> Option<&'static str> {
-        let own =
-            claims::NEXT.iter().find(|(kind, reason, _)| *kind == self.condition && *reason == self.reason);
-        own.map(|(.., next)| *next)
+    /// Whether there is any advice for this reason.
+    pub const fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
     }
 
-    /// The next step for a reader who may have either kind of member.
+    /// The steps as the reference shows them: for any site, and for both kinds of member.
     pub fn next_for_both(&self) -> String {
-        match self.next_on_claims() {
-            Some(on_claims) => format!("On claims: {on_claims} In a pool: {}", self.next),
-            None => self.next.to_owned(),
+        self.next(&[], None)
+    }
+
+    /// H41: the steps for these members. If they are unknown or of both kinds, it gives the steps for each kind.
+    pub fn next(&self, members: &[MemberName], target: Option<&Target<'_>>) -> String {
+        let text = |steps| step::render(steps, target);
+        let on_claims = members.iter().filter(|member| member.garage_node().is_some()).count();
+        match on_claims {
+            _ if !self.has_steps() => "Nothing.".to_owned(),
+            _ if self.steps_on_claims.is_empty() => text(self.steps),
+            0 if !members.is_empty() => text(self.steps),
+            1.. if on_claims == members.len() => text(self.steps_on_claims),
+            _ => format!("On claims: {} In a pool: {}", text(self.steps_on_claims), text(self.steps)),
         }
     }
 }
@@ -180,8 +195,22 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
     }
 }
 
+/// Each step is `[RULES] "text" ("subcommand" OPERANDS "options") "text"`. Only the first text is required.
+macro_rules! steps {
+    ($($([$($rules:tt)*])? $text:literal $(($verb:literal $operands:ident $($options:literal)?) $more:literal)*)*) => {
+        &[$(Step::new(&[
+            Words::Text($text),
+            $(Words::Command($verb, Operands::$operands, concat!($(" ", $options)?)), Words::Text($more),)*
+        ])$(.$($rules)*)?,)*]
+    };
+}
+
 macro_rules! table {
-    ($($condition:ident { $($reason:ident $status:ident $urgency:ident $meaning:literal $next:literal;)* })*) => {
+    ($($condition:ident { $(
+        $reason:ident $status:ident $urgency:ident $meaning:literal
+        $($([$($rules:tt)*])? $text:literal $(($($command:tt)*) $more:literal)*)*
+        $(on claims { $($on_claims:tt)* })?;
+    )* })*) => {
         /// Every reason of every condition, in the order of their declaration.
         pub const TABLE: &[Explanation] = &[$($(Explanation {
             condition: ConditionType::$condition,
@@ -189,7 +218,8 @@ macro_rules! table {
             status: stringify!($status),
             urgency: Urgency::$urgency,
             meaning: $meaning,
-            next: $next,
+            steps: steps!($($([$($rules)*])? $text $(($($command)*) $more)*)*),
+            steps_on_claims: steps!($($($on_claims)*)?),
         },)*)*];
     };
 }
@@ -219,7 +249,7 @@ table! {
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, list the blocks with `garage block list-errors` and see 'A block missing on every replica'. After a node failed during uploads, they often belong to an incomplete upload. An empty list right after a retry proves nothing.";
         Verifying False Working
             "A proof is running. The message shows the phase and the node."
-            "Do not start maintenance on any node. Wait with `kubectl holdfast wait`.";
+            "Do not start maintenance on any node. Wait with " ("wait" ImpliedSite) ".";
         Partial False Waiting
             "All other nodes are verified, but some are deferred because they are down, do not respond, or failed their repair three times."
             "Bring the named nodes back. The operator retries them automatically after 10 minutes. To retry a node with RepairFailed, set a new verify-redundancy token.";
@@ -231,21 +261,26 @@ table! {
             "Nothing on this site. FederationVerified says whether the other sites need a proof.";
         NotVerified Unknown Act
             "There is no valid proof. Either none was requested, or a change or an outage invalidated it. The message says which."
-            "Request one with `kubectl holdfast verify CLUSTER`, or set the annotation that the message names. If a member is down or broken, fix that first: see NodeLocalPoolsReady.";
+            "Request one with " ("verify" Site) ", or set the annotation that the message names. If a member is down or broken, fix that first: see NodeLocalPoolsReady.";
     }
     NodeLocalOutOfService {
         SafeToService True Good
             "You may touch the disk. The member's Pod has terminated, Garage reports its identity as down, and nothing can start it."
-            "Do the maintenance. If you install a new disk, prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data). Then run `kubectl holdfast release CLUSTER`. Only if the reason then becomes DifferentIdentity, run `kubectl holdfast replace CLUSTER MEMBER`.";
+            "Do the maintenance. If you install a new disk, prepare it with " ("disk" Member "--new all") " (or --new data). Then run " ("release" Site) ". Only if the reason then becomes DifferentIdentity, run " ("replace" Member) "."
+            on claims { "Do the maintenance. For new volumes, run " ("replace-claims" Member "--new all") " (or --new data). Then run " ("release" Site) ". Only if the reason then becomes DifferentIdentity, run " ("replace" Member) "." };
         WaitingForProof False Waiting
             "FullyReplicated is not True for the current layout, so the other copies may be incomplete."
-            "Wait for FullyReplicated. The hold then continues automatically. Run `kubectl holdfast verify CLUSTER` only if no proof is running, because a new request restarts a running proof.";
+            "Wait for FullyReplicated. The hold then continues automatically. Run " ("verify" Site) " only if no proof is running, because a new request restarts a running proof.";
         NotProven False Act
             "The member is out of service without a valid proof: it ran on the wrong disk, or served requests while another member was down. Its disks may hold the only copy of some data."
-            "Do not wipe any of its disks. If the correct disk was missing, put it back. Release the hold, and request a proof before the next hold. If a disk is lost, release the hold and replace the identity.";
+            "Do not wipe any of its disks. If the correct disk was missing, put it back. Release the hold, and request a proof before the next hold. If a disk is lost, release the hold and replace the identity."
+            on claims { "Do not delete or wipe any of its volumes. To return to earlier ones, see 'Go back to an old volume' in the manual. Run " ("release" Site) ", and request a proof before the next hold." };
         Stopped False Act
             "The member was stopped without a proof, as you acknowledged. Its process has ended and stays stopped, even after a reboot. Its disk may hold the only copy of some data."
-            "Mount the new disk and prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data), then run `kubectl holdfast release CLUSTER`. Keep the old disk unchanged. `kubectl holdfast replace-disk CLUSTER MEMBER` takes all remaining steps instead.";
+            "Mount the new disk and prepare it with " ("disk" Member "--new all") " (or --new data), then run " ("release" Site) ". Keep the old disk unchanged."
+            [needs(Rescue)] "" ("replace-disk" Member) " takes all remaining steps instead."
+            on claims { "Run " ("replace-claims" Member "--new all") " (or --new data), which keeps the old volumes. If the claims are already the right ones, see 'Keep the claims' in the manual instead. Then run " ("release" Site) "."
+                [needs(Rescue)] "" ("replace-disk" Member) " takes all remaining steps instead." };
         WaitingForCopies False Waiting
             "The member is out of service, and another member missed writes or cannot confirm that it has them all. This disk may hold one of the last copies."
             "Do not touch the disk. Fix the node that the message names. Garage then copies the missing data, and the message says when that is certain to be complete. If you cannot fix that node, release the hold to bring this member back.";
@@ -263,7 +298,7 @@ table! {
             "Free or add space on the node in the message. See 'A disk is full' in the troubleshooting guide. Garage does not report a full disk as unhealthy.";
         Refused False Act
             "The request is not allowed on this site. The message names the rule."
-            "Nothing was changed. Correct the annotation as the message says, or withdraw it with `kubectl holdfast release CLUSTER`.";
+            "Nothing was changed. Correct the annotation as the message says, or withdraw it with " ("release" Site) ".";
         Deactivating False Working
             "All preconditions are met, and the operator is stopping the member."
             "Do not touch the disk yet. Wait.";
@@ -272,25 +307,31 @@ table! {
             "Do not touch the disk yet. Wait.";
         TerminationUnconfirmed False Act
             "The operator has not seen the member's process exit, for example because its Node is not Ready or was deleted. The process may still be running and writing to the disk."
-            "Do not touch the disk. Follow the message. If the machine is lost, make sure that it is off and taint its Node with node.kubernetes.io/out-of-service. Remove the taint if the machine returns.";
+            "Do not touch the disk. Follow the message. If the machine is lost, make sure that it is off and taint its Node with node.kubernetes.io/out-of-service. Remove the taint if the machine returns."
+            on claims { "Do not wipe its volumes. If its Node still exists, follow the message, and remove an out-of-service taint when the machine returns. If the Node was deleted, make sure that the machine is off, and run " ("replace-claims" Member "--new all") " when the member's Pod is gone." };
         ActivationContested False Act
             "Another client keeps starting the member during the hold."
-            "Do not touch the disk. Find and stop the client that sets the label, such as a script or another operator, or release the hold.";
+            "Do not touch the disk. Find and stop the client that sets the label, such as a script or another operator, or release the hold."
+            on claims { "Do not touch the volumes. Find and stop the client that scales the StatefulSet up, such as a script or another operator, or release the hold." };
         QuorumLost False Act
             "During the hold, another member went down or the remaining members lost their quorum. The operator does not release the hold automatically."
             "If another member is down, bring it back, or release the hold to bring this one back, whichever is quicker. If it has only answered late, this passes.";
         Restoring False Working
             "The hold is released, and the member is starting."
-            "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, fix it: for example a missing marker file, a Node that the pool no longer selects, or a damaged record. To work on the disk again, hold the member again.";
+            "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, fix it: for example a missing marker file, a Node that the pool no longer selects, or a damaged record. To work on the disk again, hold the member again."
+            on claims { "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, such as a claim without a volume, fix it. To work on the volumes again, hold the member again." };
         InService False Good
             "The member is back with its own identity."
             "Request a proof before the next maintenance. The downtime invalidated the last one.";
         DifferentIdentity False Act
             "The member came back with a different identity, because its metadata disk is new or was wiped. It does not get a role automatically."
-            "If you replaced or wiped the disk, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the wrong disk is mounted: hold the member again with `kubectl holdfast hold CLUSTER MEMBER`, and put the correct disk back when the hold says that it is safe.";
+            "If you replaced or wiped the disk, run " ("replace" Member) "."
+            [needs(Rescue)] "Otherwise the wrong disk is mounted: hold the member again with " ("hold" Member) ", and put the correct disk back when the hold says that it is safe."
+            on claims { "If you replaced its metadata claim, run " ("replace" Member) "."
+                [needs(Rescue)] "Otherwise the claim is bound to the wrong volume: run " ("hold" Member) ", and follow 'Go back to an old volume' in the manual." };
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. The member is running and is not held."
-            "Remove the annotation with `kubectl holdfast release CLUSTER`, and from the manifest in Git. To hold the member now, request the hold again afterwards.";
+            "Remove the annotation with " ("release" Site) ", and from the manifest in Git. To hold the member now, request the hold again afterwards.";
         NotObserved Unknown Act
             "Garage's Admin API or the API server did not respond, so it is unknown whether the disk is safe to touch."
             "Do not touch the disk. Fix the component that the message names. The condition then updates automatically.";
@@ -301,10 +342,10 @@ table! {
     NodeLocalIdentityReplaced {
         Replaced True Good
             "The new identity has the old identity's role. Its data is still being copied."
-            "Do not touch another node unless FullyReplicated is True. If it is not, request a proof with `kubectl holdfast verify CLUSTER`. You can remove the annotation.";
+            "Do not touch another node unless FullyReplicated is True. If it is not, request a proof with " ("verify" Site) ". You can remove the annotation.";
         Refused False Act
             "The request is not allowed, or does not name the member's current identity. The message names the rule."
-            "Nothing was changed. Correct the annotation as the message says, or withdraw it with `kubectl holdfast withdraw CLUSTER node-local-replace-identity`.";
+            "Nothing was changed. Correct the annotation as the message says, or withdraw it with " ("withdraw" Site "node-local-replace-identity") ".";
         WaitingForService False Waiting
             "A hold or another replacement is not finished."
             "Wait until the member that the message names is back. NodeLocalOutOfService shows what it is waiting for.";
@@ -313,7 +354,7 @@ table! {
             "Follow the message. A replacement requires at least as many storage nodes as the replication factor.";
         WaitingForOldIdentity False Waiting
             "The identity to replace is still up, or does not have this member's role."
-            "If it runs on a healthy disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
+            "If it runs on a healthy disk, there is nothing to replace: run " ("replace" Member "--withdraw") ". If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
         WaitingForQuorum False Waiting
             "A running node reports a partition without quorum, or a gateway is down and would keep the new layout from settling."
             "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the manual.";
@@ -334,16 +375,22 @@ table! {
             "Follow the message. The pool needs exactly one member without a role, which takes over from the missing member.";
         WaitingForNewProcess False Waiting
             "The operator has not yet confirmed a process with a new identity for the member. No Pod is running, its Admin API does not respond, it has the old or a retired identity, or it runs on the Node of another member."
-            "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file, whose path NodeLocalPoolsReady shows. If you kept the metadata disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`.";
+            "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file, whose path NodeLocalPoolsReady shows. If you kept the metadata disk, there is nothing to replace: run " ("replace" Member "--withdraw") "."
+            on claims { "Check the member's Pod and claims."
+                [needs(Rescue)] "If only a data claim is new, the member keeps its identity: run " ("hold" Member "--unverified") ", which withdraws this request, and follow 'A data claim was replaced manually' in the manual." };
         WaitingForPeers False Waiting
             "The other nodes do not see the new identity, or it already has a role."
             "Fix the network between the nodes. If the identity already has a role, it was assigned manually: check `garage layout show`.";
         IdentityInUse False Act
             "The new identity belongs to another GarageNode: a metadata disk was copied or moved."
-            "Never run two processes on copies of one metadata directory. Check that the two members do not use the same storage. Only then wipe the copy, so that the member starts with its own identity.";
+            "Never run two processes on copies of one metadata directory. Check that the two members do not use the same storage. Only then wipe the copy, so that the member starts with its own identity."
+            on claims { "Never run two processes on copies of one metadata directory. Do not wipe it: the two volumes may use the same storage."
+                [needs(Rescue)] "Run " ("hold" Member "--unverified") ", then " ("replace-claims" Member "--new metadata") "." };
         WaitingForRoom False Waiting
             "The new process's file systems have no free space, or its data file system is much smaller than both the old one and the role's capacity."
-            "Mount the correct file systems at the declared paths, or free some space.";
+            "Mount the correct file systems at the declared paths, or free some space."
+            on claims { "Enlarge the new volumes or free some space."
+                [needs(Rescue)] "To use other volumes, run " ("hold" Member "--unverified") ", then " ("replace-claims" Member "--new all") "." };
         PinWriteRefused False Act
             "A dry run shows that another admission webhook would refuse to update the pins, which would leave the replacement half done."
             "Fix the webhook or policy that the message names, or exempt the operator from it.";
@@ -364,21 +411,25 @@ table! {
             "Find that client. The operator does not undo its change. Clean up the layout, then make a new request.";
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. Nothing is replaced."
-            "Remove the annotation with `kubectl holdfast withdraw CLUSTER node-local-replace-identity`, and from the manifest in Git. If a disk has been wiped since then, request the replacement again.";
+            "Remove the annotation with " ("withdraw" Site "node-local-replace-identity") ", and from the manifest in Git. If a disk has been wiped since then, request the replacement again.";
         WaitingForTurn False Waiting
             "The site is federated, and waits until the other sites have given it the turn."
             "Wait. If the site in the message is gone, see FederationReady.";
     }
     NodeLocalPoolsReady {
         Converged True Good
-            "Every member runs, is connected and is in the layout."
-            "Nothing.";
+            "Every member runs, is connected and is in the layout.";
         WaitingForMembers False Waiting
             "Some members are not yet scheduled, started, connected or assigned a role."
-            "Wait. If this persists, check the Pod and the Node that the message names. During a change of the factor, follow `ReplicationFactorRaised`. Otherwise, if the member's disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+            "Wait. If this persists, check the Pod and the Node that the message names."
+            [after_first_layout()] "During a change of the factor, follow `ReplicationFactorRaised`."
+            [after_first_layout().needs(Rescue)] "Otherwise, if the member's disk has failed, run " ("replace-disk" Member) ".";
         WaitingForReplacement False Waiting
             "A member started with an identity other than the recorded one, or a replacement is not finished."
-            "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast replace-disk CLUSTER MEMBER`, with --swapped if the new disk is already in place.";
+            "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it."
+            [after_first_layout().needs(Rescue)] "If it is dead, run " ("replace-disk" Member) ", with --swapped if the new disk is already in place."
+            on claims { "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, attach it again."
+                [after_first_layout().needs(Rescue)] "If it is dead, run " ("replace-disk" Member) ", with --swapped if you have already replaced the metadata claim. If the claim is bound to the wrong volume, run " ("hold" Member "--unverified") ", and follow 'Go back to an old volume' in the manual." };
         WaitingForLayoutSync False Waiting
             "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
             "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
@@ -399,10 +450,12 @@ table! {
             "Give each pool its own directories.";
         MemberLimitExceeded False Act
             "There are more members, pools or selected Nodes than the limits allow."
-            "Narrow the selectors, or use fewer pools.";
+            "Narrow the selectors, or use fewer pools."
+            on claims { "Lower spec.storage.replicas to the limit in the message." };
         MarkerMissing False Act
             "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
-            "Mount the disk. Create the marker file that the message names only if the disk is mounted and new. If the disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+            "Mount the disk. Create the marker file that the message names only if the disk is mounted and new."
+            [after_first_layout().needs(Rescue)] "If the disk has failed, run " ("replace-disk" Member) ".";
         DiskRefused False Act
             "A member does not start, because its disk belongs to a replaced or removed identity, may be a copy of another site's, is in use, or cannot be checked."
             "Follow the message: mount the right disk, or stop the other Pod, and delete the member's Pod. Override the refusal with the annotation allow-start only if the message's condition holds.";
@@ -411,7 +464,8 @@ table! {
             "Give the members their old metadata disks. Only if the blocks may be deleted, set the annotation accept-metadata-loss to the code in the message.";
         VolumeUnavailable False Waiting
             "A member cannot start because one of its claims has no volume, has lost its volume, is being deleted, or is used by another Pod."
-            "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass. If a volume is lost, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+            "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass."
+            [after_first_layout().needs(Rescue)] "If a volume is lost, run " ("replace-disk" Member) ".";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
@@ -420,7 +474,8 @@ table! {
             "Follow the message: opt in, or set storage.replicas to 0.";
         RemovalNotManaged False Act
             "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or the spec leaves out a member whose removal is not requested, or the claims of a removed member are in the way."
-            "Follow the message: select the Node again, give its role to the machine that replaces it, or request the removal of the member.";
+            "Follow the message: select the Node again, give its role to the machine that replaces it, or request the removal of the member."
+            on claims { "Follow the message: restore the member in the spec, request its removal, or clear the claims of a removed member. Before you delete a claim, check that no other volume uses the same storage." };
         NoNodesSelected False Act
             "No Node matches a pool's selector."
             "Label the Nodes, or correct the selector.";
@@ -435,16 +490,19 @@ table! {
             "Revert the change, or follow the message to make it deliberately.";
         MemberFails False Act
             "A member is running but returns errors to its clients."
-            "Follow the message, which names the member. If its disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`. Otherwise see 'Only the database is damaged' in the manual.";
+            "Follow the message, which names the member."
+            [after_first_layout().needs(ReplaceDisk)] "If its disk has failed, run " ("replace-disk" Member) "."
+            [after_first_layout()] "Otherwise see 'Only the database is damaged' in the manual.";
         NodeNotReady False Act
             "A member is down, and its Node is not Ready."
-            "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
+            "Do not stop another member. Start the machine, unless it is rebooting."
+            [after_first_layout().needs(Rescue)] "If it or its disk is lost, run " ("replace-disk" Member) ".";
         Stopping False Working
             "A member is being taken out of service. Its process may still be running."
             "Do not touch the disk yet. NodeLocalOutOfService shows what the hold is waiting for.";
         OutOfService False Waiting
             "A member is out of service. Its process has ended and stays stopped until you release the hold."
-            "Check NodeLocalOutOfService before you touch its disk. When you are done, run `kubectl holdfast release CLUSTER`.";
+            "Check NodeLocalOutOfService before you touch its disk. When you are done, run " ("release" Site) ".";
         Suspended False Waiting
             "maintenance.suspended is set on the cluster or on a member."
             "Remove it when the maintenance is over.";
@@ -467,8 +525,7 @@ table! {
     }
     MonitoringReady {
         ServiceMonitorReady True Good
-            "The ServiceMonitor matches spec.monitoring."
-            "Nothing.";
+            "The ServiceMonitor matches spec.monitoring.";
         ServiceMonitorPending False Working
             "The operator is creating, updating or deleting the ServiceMonitor."
             "Wait.";
@@ -486,8 +543,7 @@ table! {
     }
     Ready {
         ClusterReady True Good
-            "Every member is ready, and the layout exists and is settled. For a handle, the Admin API answers."
-            "Nothing.";
+            "Every member is ready, and the layout exists and is settled. For a handle, the Admin API answers.";
         NotAllReplicasReady False Waiting
             "Some of the cluster's Pods are not ready."
             "Check the Pods. For edge gateways, see GatewaysReady.";
@@ -501,14 +557,11 @@ table! {
             "The operator has not reconciled this bucket, key or grant yet."
             "If this lasts, check that the operator runs, watches this namespace and has buckets.manage enabled.";
         BucketReady True Good
-            "The bucket matches its GarageBucket."
-            "Nothing.";
+            "The bucket matches its GarageBucket.";
         KeyReady True Good
-            "The key matches its GarageKey, and its Secret is up to date."
-            "Nothing.";
+            "The key matches its GarageKey, and its Secret is up to date.";
         GrantPresent True Good
-            "The GarageReferenceGrant is valid."
-            "Nothing.";
+            "The GarageReferenceGrant is valid.";
         ClusterNotReady False Waiting
             "The GarageCluster of this bucket or key does not exist, or its Admin API gave no reliable answer. Existing buckets and keys keep working."
             "Check the GarageCluster that the message names. The operator retries automatically.";
@@ -537,11 +590,9 @@ table! {
             "This GarageKey is being deleted, but Garage's ledger also gives its key to another GarageCluster. The key still works."
             "Set spec.deletionPolicy: Retain to leave the key, or run the command in the message to delete it for both.";
         DeletionPending False Waiting
-            "This bucket or key is being deleted. The operator first waits briefly for an object that takes over from it."
-            "Nothing.";
+            "This bucket or key is being deleted. The operator first waits briefly for an object that takes over from it.";
         NodeReady True Good
-            "This GarageNode has a role, and Garage reports it as up."
-            "Nothing.";
+            "This GarageNode has a role, and Garage reports it as up.";
         NotInLayout False Waiting
             "This GarageNode has no role in the layout."
             "See NodeLocalPoolsReady on its GarageCluster.";
@@ -551,8 +602,7 @@ table! {
     }
     Adopted {
         Managed True Good
-            "The operator applies the spec and repairs drift."
-            "Nothing.";
+            "The operator applies the spec and repairs drift.";
         DriftFound False Act
             "Another operator left this object, and Garage or the Secret differs from its spec. The message lists the changes that the operator would make."
             "Change the spec to match, or set the annotation garage.rajsingh.info/accept-drift=true.";
@@ -564,16 +614,14 @@ table! {
     }
     LifecycleConfigured {
         Applied True Good
-            "Garage has the rules in the spec."
-            "Nothing.";
+            "Garage has the rules in the spec.";
         ApplyFailed False Act
             "Garage did not store the rules."
             "Upgrade Garage to 2.3.0 or newer, or correct the rules.";
     }
     QuotaPressure {
         BelowQuota False Good
-            "The bucket uses less than 90% of each quota."
-            "Nothing.";
+            "The bucket uses less than 90% of each quota.";
         QuotaNearlyReached True Act
             "The bucket uses at least 90% of a quota."
             "Raise spec.quotas, or delete objects, before Garage refuses writes.";
@@ -615,8 +663,7 @@ table! {
     }
     Recoverable {
         EvidenceStored True Good
-            "Garage's ledger says that the bucket or key belongs to this namespace and name."
-            "Nothing.";
+            "Garage's ledger says that the bucket or key belongs to this namespace and name.";
         EvidenceNotAllowed False Act
             "The admin token may not list or create admin tokens. The object works, but needs a confirmation after a rebuild."
             "Add ListAdminTokens, CreateAdminToken and DeleteAdminToken to the token's scope, or accept that.";
@@ -632,16 +679,13 @@ table! {
     }
     InUse {
         ActiveReferences True Good
-            "The objects in status.inUseBy have references that this grant allows."
-            "Nothing.";
+            "The objects in status.inUseBy have references that this grant allows.";
         NoReferences False Good
-            "No object uses this grant."
-            "Nothing.";
+            "No object uses this grant.";
     }
     ManagementHandleReady {
         ReconcileSuccess True Good
-            "The Admin API responds and Garage has a quorum."
-            "Nothing.";
+            "The Admin API responds and Garage has a quorum.";
         AdminTokenMissing False Act
             "spec.connectTo is incomplete, or its admin token cannot be read."
             "Fix the field or the Secret that the message names.";
@@ -657,19 +701,16 @@ table! {
             "Half of all storage nodes and gateways are down, or more. Objects can be read and written, but keys and buckets cannot be changed, and websites and ListBuckets can fail."
             "Bring the nodes that are down back.";
         AllPartitionsQuorate False Good
-            "Every partition has its quorum."
-            "Nothing.";
+            "Every partition has its quorum.";
         NotObserved Unknown Waiting
             "Garage's Admin API did not respond, so it is unknown whether writes succeed."
             "Check the Garage Pods. The other conditions show what did not respond.";
     }
     DisruptionAllowed {
         AllCaughtUp True Good
-            "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
-            "Nothing.";
+            "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold.";
         QuorumIntact True Good
-            "Every storage node is up, and has the objects that were written during the last outage. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
-            "Nothing.";
+            "Every storage node is up, and has the objects that were written during the last outage. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold.";
         NoSpareNode False Good
             "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node. With gateways, the message may name a Node without which keys and buckets cannot be changed."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
@@ -690,39 +731,37 @@ table! {
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
         TurnNotRequested False Good
             "The members have caught up, but this site is federated, and nothing has asked for the turn."
-            "Nothing. Before a reboot, drain the Node, run `kubectl holdfast wait --for next`, or set request-turn.";
+            "Nothing. Before a reboot, drain the Node, run " ("wait" ImpliedSite "--for next") ", or set request-turn.";
         WaitingForTurn False Waiting
             "Another site has the turn, has not caught up, or has not voted yet."
             "Wait. If the site in the message is gone, see FederationReady.";
     }
     MembersRebuilt {
         Completed True Good
-            "Every member has the engine and the volumes of the spec, and a proof verified the site after the last one was rebuilt."
-            "Nothing.";
+            "Every member has the engine and the volumes of the spec, and a proof verified the site after the last one was rebuilt.";
         Rebuilding False Working
             "A member has its turn, or the last proof is running."
-            "Keep the other members running. To follow it, run `kubectl holdfast rebuild`.";
+            "Keep the other members running. To follow it, run " ("rebuild" ImpliedSite) ".";
         Waiting False Waiting
             "The operator does not continue on its own, because a turn was cancelled or an earlier release began the rebuild."
-            "To continue, run `kubectl holdfast rebuild`.";
+            "To continue, run " ("rebuild" ImpliedSite) ".";
         Blocked False Waiting
             "No turn can begin or continue now, for example because a member is down or another operation has not ended."
             "Resolve what the message names. The rebuild then continues.";
         Paused False Waiting
             "The annotation `rebuild-paused` is set. The site is partly rebuilt, works normally, and allows other operations."
-            "To continue, run `kubectl holdfast rebuild --resume`, or remove the annotation in Git.";
+            "To continue, run " ("rebuild" ImpliedSite "--resume") ", or remove the annotation in Git.";
         Stalled False Act
             "The rebuild has made no progress for an hour. A member may be out of service."
-            "Run `kubectl holdfast rebuild`, which resumes it or says what it is waiting for. To stop between two members, run `kubectl holdfast rebuild --pause`.";
+            "Run " ("rebuild" ImpliedSite) ", which resumes it or says what it is waiting for. To stop between two members, run " ("rebuild" ImpliedSite "--pause") ".";
         Refused False Act
             "The site cannot be rebuilt as the spec asks. The message has the reason and the numbers."
-            "Follow the message, or revert the spec and run `kubectl holdfast withdraw CLUSTER rebuild`.";
+            "Follow the message, or revert the spec and run " ("withdraw" Site "rebuild") ".";
         Incomplete False Act
             "Some members do not have the engine, the storage class or the size of the spec, and no rebuild is requested. They keep running with what they have."
-            "To rebuild them, run `kubectl holdfast rebuild`. To go back, revert the spec first.";
+            "To rebuild them, run " ("rebuild" ImpliedSite) ". To go back, revert the spec first.";
         Spent False Good
-            "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec."
-            "Nothing.";
+            "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec.";
     }
     FederationReady {
         SiteReplaced False Act
@@ -783,8 +822,7 @@ table! {
             "No site has the role Writer, so no role is assigned and no identity is replaced."
             "Set spec.layoutManagement.siteRole: Writer on exactly one site, Follower on all others.";
         Coordinated True Good
-            "The sites are connected, and only the one that has the turn takes a member down."
-            "Nothing.";
+            "The sites are connected, and only the one that has the turn takes a member down.";
     }
     GatewaysReady {
         Behind False Act
@@ -818,13 +856,11 @@ table! {
             "An earlier release ignored these gateways. Starting them changes the layout, which an upgrade must not do."
             "Change the spec to let the operator run them, or remove them from it.";
         Serving True Good
-            "Every gateway has a role, is reached by a storage node, and has the keys."
-            "Nothing.";
+            "Every gateway has a role, is reached by a storage node, and has the keys.";
     }
     FederationVerified {
         AllSitesVerified True Good
-            "Every storage node of the layout is covered by a valid proof of its site."
-            "Nothing.";
+            "Every storage node of the layout is covered by a valid proof of its site.";
         SitesNotVerified False Waiting
             "A site has no valid proof of the current layout."
             "Request a proof on each site in the message, unless one is running there.";
@@ -837,14 +873,13 @@ table! {
     }
     RpcSecretChanged {
         Completed True Good
-            "Every member runs with the new RPC secret, and no member accepts the old one."
-            "Nothing.";
+            "Every member runs with the new RPC secret, and no member accepts the old one.";
         Waiting False Working
             "The change has not begun. It begins, with its downtime, as soon as what the message names has passed."
-            "Follow the message, or end it with `kubectl holdfast cancel`.";
+            "Follow the message, or end it with " ("cancel" ImpliedSite) ".";
         Refused False Act
             "The change has not begun. It begins, with its downtime, as soon as what the message names is resolved."
-            "Follow the message, or end it with `kubectl holdfast cancel`.";
+            "Follow the message, or end it with " ("cancel" ImpliedSite) ".";
         Changing False Working
             "The Secret gets its new value, and all members restart together."
             "Wait. If a member does not start, see `NodeLocalPoolsReady`.";
@@ -852,22 +887,20 @@ table! {
             "The change has begun and cannot continue. A member that restarts meanwhile cannot reach those that have not."
             "Follow the message now.";
         Spent False Good
-            "The token was used before, or was in the manifest that created the cluster, so it changes nothing."
-            "Nothing.";
+            "The token was used before, or was in the manifest that created the cluster, so it changes nothing.";
     }
     DiskReplaced {
         Completed True Good
-            "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status --view long` says whether the old volumes may be deleted now."
-            "Nothing.";
+            "The disks of the member in the message are replaced, and redundancy was verified after that. `kubectl holdfast status --view long` says whether the old volumes may be deleted now.";
         KeepOldDisks False Act
             "The disks are replaced, but the site acknowledged writes after one copy, so no proof can find an object that only the old disks have."
-            "Keep the old disks until you have checked that no object is missing. Then run `kubectl holdfast withdraw CLUSTER replace-disk-request`.";
+            "Keep the old disks until you have checked that no object is missing. Then run " ("withdraw" Site "replace-disk-request") ".";
         Replacing False Working
             "The operator is taking the step in the message."
-            "Keep the other members running. To follow it, run `kubectl holdfast wait --for replace-disk`.";
+            "Keep the other members running. To follow it, run " ("wait" ImpliedSite "--for replace-disk") ".";
         Refused False Act
             "The replacement has not begun, and nothing was changed. It begins when what the message names is resolved."
-            "Follow the message; a flag that it names is an option of the request. Or end it with `kubectl holdfast cancel`.";
+            "Follow the message; a flag that it names is an option of the request. Or end it with " ("cancel" ImpliedSite) ".";
         ConfirmUnverified False Act
             "No proof can complete, so the member would be stopped without one."
             "If its disk has failed, set the annotation in the message. If it is only restarting, wait for it.";
@@ -885,16 +918,14 @@ table! {
             "Follow the message. The replacement then continues.";
         Blocked False Act
             "Something is wrong, and the replacement waits until that is resolved."
-            "Follow the message, or end the replacement with `kubectl holdfast cancel`.";
+            "Follow the message, or end the replacement with " ("cancel" ImpliedSite) ".";
         Paused False Act
             "The operator does not continue it, because an earlier release began it or another client has changed what it relies on. Its member may be out of service."
             "Follow the message.";
         Cancelled False Good
-            "The replacement was cancelled. Its request has no effect until it is removed or gets another token."
-            "Nothing.";
+            "The replacement was cancelled. Its request has no effect until it is removed or gets another token.";
         Spent False Good
-            "The request was completed before, or was in the manifest that created the cluster, so it replaces nothing."
-            "Nothing.";
+            "The request was completed before, or was in the manifest that created the cluster, so it replaces nothing.";
     }
     MemberRemoved {
         Removed True Good
@@ -902,7 +933,7 @@ table! {
             "Check that the message names the member that you mean and says that its disk is free. You may then wipe its directories or delete its claims, unless another member or volume uses the same storage.";
         Refused False Act
             "The removal cannot begin: too few nodes, zones or free space would remain, the member is down or damaged, another removal is requested too, or the site is federated. Nothing was changed."
-            "Follow the message, or withdraw the request with `kubectl holdfast remove CLUSTER MEMBER --withdraw`.";
+            "Follow the message, or withdraw the request with " ("remove" Member "--withdraw") ".";
         RequestIgnored False Waiting
             "A request was already present when this operator began to remove members, so it has no effect. An ignored drain annotation means that another operator has the member."
             "If you want the member removed, follow the message.";
@@ -920,7 +951,8 @@ table! {
             "Keep every member running. The removal begins automatically; see 'A layout change waits' in the manual.";
         MemberDown False Waiting
             "The member is down and may still have data to hand over."
-            "Start it again. Only if its disk is lost, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
+            "Start it again."
+            [needs(RemoveLost)] "Only if its disk is lost, acknowledge that with " ("remove" Member "--lost") ".";
         Applying False Working
             "The operator is removing the member's role in one layout version."
             "Wait.";
@@ -935,13 +967,13 @@ table! {
             "Keep the member's disk. FullyReplicated shows the progress.";
         Stopping False Working
             "The remaining nodes are proven, and the member is being stopped."
-            "Wait. If its machine has died, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
+            "Wait. If its machine has died, acknowledge that with " ("remove" Member "--lost") ".";
         Cleaning False Working
             "The member is stopped, and its records are being removed. The request can no longer be withdrawn."
             "Wait.";
         Stalled False Act
             "The removal has made no progress for 30 minutes, its proof cannot finish, or another client gave the member a role again."
-            "Keep the member's disk. Fix what the message names, or withdraw the request with `kubectl holdfast remove CLUSTER MEMBER --withdraw`.";
+            "Keep the member's disk. Fix what the message names, or withdraw the request with " ("remove" Member "--withdraw") ".";
         Withdrawn False Waiting
             "The request was withdrawn after the member had lost its role. Its disk may still hold the only copy of some data."
             "Keep the member running until it has its role back, then request a proof.";
@@ -951,8 +983,7 @@ table! {
     }
     StorageRolloutReady {
         Converged True Good
-            "Every member runs the configuration in the spec."
-            "Nothing.";
+            "Every member runs the configuration in the spec.";
         Initializing False Working
             "The operator is creating the members' workloads, or updating them after a spec change."
             "Wait a few seconds. If this persists, NodeLocalPoolsReady shows what is missing.";
@@ -986,16 +1017,16 @@ table! {
             "Nothing. You can remove the annotation.";
         Refused False Act
             "The request cannot be carried out as it is. Nothing was stopped. The message has the numbers."
-            "Correct what the message names, or withdraw the request with `kubectl holdfast raise-factor --roll-back`.";
+            "Correct what the message names, or withdraw the request with " ("raise-factor" ImpliedSite "--roll-back") ".";
         Waiting False Waiting
             "The change waits for a member or for another operation. Nothing was stopped."
             "Bring back the member or finish the operation that the message names. The change then starts automatically.";
         Preparing False Working
             "The site is proven with its old factor, and each member takes a metadata snapshot. Clients are served."
-            "Wait: `kubectl holdfast wait --for factor` shows the progress. The downtime begins after this step.";
+            "Wait: " ("wait" ImpliedSite "--for factor") " shows the progress. The downtime begins after this step.";
         ClosedToClients False Working
             "The members run with the new factor and copy their metadata. They refuse connections, because clients could get wrong answers."
-            "Wait: `kubectl holdfast wait --for factor` shows the progress. Do not restart members or delete the GarageCluster.";
+            "Wait: " ("wait" ImpliedSite "--for factor") " shows the progress. Do not restart members or delete the GarageCluster.";
         Verifying False Working
             "Clients are served. Garage copies the blocks, and a proof checks the new copies."
             "Wait, and treat the site as if it had its old factor. FullyReplicated shows the progress.";
@@ -1004,18 +1035,16 @@ table! {
             "Fix what the message names; see 'The change has stalled' in the manual. The change then continues automatically.";
         RollingBack False Working
             "The request was withdrawn. The members restart with the old factor and their old layout."
-            "Wait: `kubectl holdfast wait --for factor` shows the progress.";
+            "Wait: " ("wait" ImpliedSite "--for factor") " shows the progress.";
         RolledBack False Good
-            "The request was withdrawn, and the site has its old factor. The condition is removed after a day."
-            "Nothing.";
+            "The request was withdrawn, and the site has its old factor. The condition is removed after a day.";
     }
     ContentVerified {
         Verified True Good
-            "Every block was read in the period that the message names. Garage has fetched the corrupt ones again from other members."
-            "Nothing.";
+            "Every block was read in the period that the message names. Garage has fetched the corrupt ones again from other members.";
         Scrubbing False Working
             "A member is reading its blocks. The message has the progress and an estimate."
-            "Wait: `kubectl holdfast wait --for content` shows the progress. To cancel the proof, run `kubectl holdfast withdraw verify-content`.";
+            "Wait: " ("wait" ImpliedSite "--for content") " shows the progress. To cancel the proof, run " ("withdraw" ImpliedSite "verify-content") ".";
         Waiting False Waiting
             "The next scrub cannot start or continue yet. The message says what it waits for."
             "Bring back the member or finish the operation that the message names. The proof then continues automatically.";
@@ -1024,13 +1053,14 @@ table! {
             "Wait. FullyReplicated shows the progress, and what to do if it cannot complete.";
         Interrupted False Act
             "The scrubs are complete, but the proof of redundancy after them has stopped."
-            "Run `kubectl holdfast verify`. The scrubs are not repeated.";
+            "Run " ("verify" ImpliedSite) ". The scrubs are not repeated.";
         ScrubFailed False Act
             "A member did not read all of its blocks. The message names it and the cause. No other member is held while the request is set."
-            "After a read error, replace that member's disk with `kubectl holdfast replace-disk`. Otherwise fix the cause. Then run `kubectl holdfast verify --content` again, or `kubectl holdfast withdraw verify-content`.";
+            [needs(ReplaceDisk)] "After a read error, replace that member's disk with " ("replace-disk" ImpliedMember) "."
+            "Otherwise fix the cause. Then run " ("verify" ImpliedSite "--content") " again, or " ("withdraw" ImpliedSite "verify-content") ".";
         Outdated False Waiting
             "The last proof of content no longer describes the site. The message says why."
-            "Before you wipe a working disk, run `kubectl holdfast verify --content` again.";
+            "Before you wipe a working disk, run " ("verify" ImpliedSite "--content") " again.";
         NotObserved Unknown Waiting
             "The operator does not follow the site, so the last result may be outdated."
             "Fix the cause that the message names.";
@@ -1127,23 +1157,13 @@ mod tests {
     }
 
     #[test]
-    fn every_step_on_claims_belongs_to_a_reason() {
-        for (condition, reason, next) in claims::NEXT {
-            assert_eq!(
-                explain(condition.as_str(), reason).and_then(Explanation::next_on_claims),
-                Some(*next)
-            );
-        }
-    }
-
-    #[test]
     fn explanations_are_whole_sentences_that_name_a_next_step() {
         for e in TABLE {
-            for text in [e.meaning, e.next].into_iter().chain(e.next_on_claims()) {
+            for text in [e.meaning, &e.next_for_both()] {
                 assert!(text.ends_with('.') && !text.contains('|'), "{}/{}: {text}", e.condition, e.reason);
             }
             if e.urgency == Urgency::Act {
-                assert_ne!(e.next, "Nothing.", "{}/{}", e.condition, e.reason);
+                assert!(e.has_steps(), "{}/{}", e.condition, e.reason);
             }
         }
     }

@@ -106,7 +106,7 @@ pub(crate) fn plan(
             PoolsReason::RemovalNotManaged,
             format!(
                 "spec.storage.replicas is {replicas}, which leaves out {}. The operator keeps that member running, because it may \
-                 hold data: raise spec.storage.replicas again, or run `kubectl holdfast remove`",
+                 hold data: raise spec.storage.replicas again, or run `kubectl holdfast remove CLUSTER MEMBER`",
                 record.pair
             ),
         ));

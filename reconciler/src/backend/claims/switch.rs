@@ -19,9 +19,9 @@ pub(crate) const WORDS: Words = Words {
     leaves: "leaves it running",
     stays: "its StatefulSet stays scaled up",
     already_stopped: "its StatefulSet was already scaled to 0 when the hold was requested, and is not scaled up",
-    if_node_deleted: ". If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims --new all`, \
+    if_node_deleted: ". If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims CLUSTER MEMBER --new all`, \
          which keeps the old volumes",
-    without_restart: ". To continue without a restart, run `kubectl holdfast replace-claims` with --new all, which keeps the old volumes",
+    without_restart: ". To continue without a restart, run `kubectl holdfast replace-claims CLUSTER MEMBER` with --new all, which keeps the old volumes",
 };
 
 /// The replicas of a member's StatefulSet, as they were read.

@@ -283,7 +283,7 @@ impl<'a> Members<'a> {
             problems.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
-                    "{} no longer selected, which removes no member: select the Node again, or run `kubectl holdfast remove`",
+                    "{} no longer selected, which removes no member: select the Node again, or run `kubectl holdfast remove CLUSTER MEMBER`",
                     list(&untold, "is", "are"),
                 ),
             ));

@@ -29,7 +29,7 @@ pub(crate) fn shared_machine(
         if first != id && !(is_spread && zone == role.zone) {
             let message = format!(
                 "do not take Node {} down while clients need the site: storage nodes {} and {} both run on it. Move one of them \
-                 to another Node, with the option --to-node of `kubectl holdfast replace-disk`",
+                 to another Node, with the option --to-node of `kubectl holdfast replace-disk CLUSTER MEMBER`",
                 machine.name,
                 first.short(),
                 id.short()

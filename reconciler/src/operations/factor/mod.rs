@@ -265,7 +265,7 @@ impl Run<'_> {
         let is_after_restart = self.change.phase != Phase::Proving;
         let advice = if is_after_restart && proof.reason == FullyReplicatedReason::BlockErrors.as_str() {
             ". Blocks that are not copied yet count as errors for about 20 minutes. If that lasts longer, the restart may have \
-             interrupted uploads: run `kubectl holdfast missing-blocks`, and see 'Interrupted uploads' in the manual"
+             interrupted uploads: run `kubectl holdfast missing-blocks CLUSTER`, and see 'Interrupted uploads' in the manual"
         } else {
             ""
         };

@@ -339,7 +339,7 @@ fn follow_turn(
     } else {
         let message = format!(
             "the members of this site have caught up, but a federated site takes a node down only in its turn. To ask for that, \
-             cordon the Node, run `kubectl holdfast wait --for next`, or set {REQUEST_TURN} to a new value"
+             cordon the Node, run `kubectl holdfast wait CLUSTER --for next`, or set {REQUEST_TURN} to a new value"
         );
         Condition::no(DisruptionReason::TurnNotRequested, message)
     };

@@ -306,7 +306,7 @@ fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
         "a proof of the other members is running; FullyReplicated shows its progress".to_owned()
     } else {
         format!(
-            "to verify the other members, run `kubectl holdfast verify` or set {} to a new value",
+            "to verify the other members, run `kubectl holdfast verify CLUSTER` or set {} to a new value",
             annotation::cluster::VERIFY_REDUNDANCY
         )
     })

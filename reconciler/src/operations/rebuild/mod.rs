@@ -195,7 +195,7 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
         Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data })
     });
     let waits = facts.is_interrupted || record.target.is_none();
-    let resume = "`kubectl holdfast rebuild` resumes the rebuild";
+    let resume = "`kubectl holdfast rebuild CLUSTER` resumes the rebuild";
     let (reason, what) = match (&facts.current, &facts.possible, &facts.idle, next) {
         (current, Err(why), ..) if current.as_ref().is_none_or(|it| it.is_before_hold) => {
             return Condition::no(Reason::Refused, format!("{done}, but {why}"));

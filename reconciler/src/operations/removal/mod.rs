@@ -252,7 +252,7 @@ fn is_lost(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Res
     Err((
         reason,
         format!(
-            "it is down, and must run to hand over its data. Only if its disk is lost, run `kubectl holdfast remove` with --lost, \
+            "it is down, and must run to hand over its data. Only if its disk is lost, run `kubectl holdfast remove CLUSTER MEMBER` with --lost, \
              or set {ACKNOWLEDGE_LOST_SOURCE} on its GarageNode to its identity"
         ),
     ))

@@ -74,7 +74,7 @@ pub(super) fn check_content(facts: &Facts<'_>, removal: &Removal) -> Result<(), 
     if let Some((id, why)) = proof.and_then(|proof| proof.failures().next()) {
         let why = format!(
             "every block of the remaining nodes must be read, because {cause}, but on node {}, {why}. Fix that, and run `kubectl \
-             holdfast verify --content`",
+             holdfast verify CLUSTER --content`",
             id.short()
         );
         return Err((Reason::Stalled, why));

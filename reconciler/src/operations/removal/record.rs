@@ -202,7 +202,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
 fn ignored(record: &MemberRemoval) -> Option<Condition> {
     let request = record.ignored_requests.first()?;
     let (what, next) = if request.by_replicas {
-        ("is above spec.storage.replicas".to_owned(), "run `kubectl holdfast remove`")
+        ("is above spec.storage.replicas".to_owned(), "run `kubectl holdfast remove CLUSTER MEMBER`")
     } else {
         (
             format!("has the annotation {DRAIN}"),

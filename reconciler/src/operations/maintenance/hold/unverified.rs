@@ -36,7 +36,7 @@ pub(super) fn next_step(facts: &HoldFacts) -> String {
     match (&facts.fault, facts.identity) {
         (Some(why), Some(identity)) if !is_acknowledged(facts) => format!(
             "; {why}, so no proof can complete. To stop it without a proof, run `kubectl holdfast hold \
-             --unverified`, or set {ACKNOWLEDGE_UNVERIFIED}={identity} in addition to the hold",
+             CLUSTER MEMBER --unverified`, or set {ACKNOWLEDGE_UNVERIFIED}={identity} in addition to the hold",
         ),
         _ => String::new(),
     }

@@ -168,7 +168,7 @@ pub(in crate::operations::replace_disk) async fn check_plan(
     {
         return refuse(format!(
             "the provisioner would probably create the new volumes on the same disk as the old ones. Choose another class with \
-             `kubectl holdfast rebuild`, or name a Node with to-node; name {node} if its provisioner now uses another disk"
+             `kubectl holdfast rebuild CLUSTER`, or name a Node with to-node; name {node} if its provisioner now uses another disk"
         ));
     }
     let mut refusal =

@@ -56,7 +56,7 @@ pub(super) fn next(facts: &Facts, successor: &MemberName) -> Next {
         }
         _ if !is_shared && !record.has_left(&site.cluster) => facts.give_up(format!(
             "the replacement has ended, because {} and {successor} no longer share a place in the default group. Keep the volumes of \
-             both, and remove one with `kubectl holdfast remove`",
+             both, and remove one with `kubectl holdfast remove CLUSTER MEMBER`",
             record.member
         )),
         _ => undelivered(facts).unwrap_or_else(|| removal(facts)),
