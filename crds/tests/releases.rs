@@ -1,11 +1,12 @@
 //! The migration, on objects that the released commits have stored. `fixtures/releases` has a folder for each commit.
 
+use holdfast_crds::buckets::{GarageBucket, Recovery};
 use holdfast_crds::names::annotation::cluster::STATIC_CREDENTIALS_SOURCES;
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::parse;
 use holdfast_crds::resources::v1beta2::GarageCluster;
-use holdfast_crds::stored::{Workloads, listed_credential_sources};
+use holdfast_crds::stored::{Workloads, evidence, listed_credential_sources, loss_code};
 use kube::core::ObjectMeta;
 use rstest::rstest;
 use serde::Deserialize as _;
@@ -62,6 +63,19 @@ fn the_status_of_each_release_is_read_whole_and_unchanged() {
         for (stored, read) in [cluster, node].iter().zip(read) {
             assert_eq!(json_patch::diff(&stored["status"], &read["status"]).0, [], "{release}");
         }
+    }
+}
+
+#[test]
+fn the_loss_code_and_the_evidence_of_a_release_are_read_also_after_a_rollback() {
+    let buckets = objects("2be934a8/buckets", "GarageBucket");
+    let [kept, lost] =
+        [0, 1].map(|n| GarageBucket::deserialize(&buckets[n]).unwrap().status.unwrap().conditions.remove(0));
+    let outdated =
+        Recovery { evidence: Some("bucket other".to_owned()), loss_code: Some("earlier".to_owned()) };
+    for field in [None, Some(&outdated)] {
+        assert_eq!(evidence(field, &kept), Some(&*format!("bucket {} pinned", "ab".repeat(32))));
+        assert_eq!(loss_code(field, &lost), Some("5e1f0c2a9b7d"));
     }
 }
 

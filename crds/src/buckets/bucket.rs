@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
+use super::{ClusterReference, Move, Name, Permissions, Recovery, Reference, Resolution, set};
 use crate::reports::status::Time;
 use crate::resources::schema;
 use crate::text::units::Quantity;
@@ -227,6 +227,8 @@ pub struct GarageBucketStatus {
     pub resolutions: Vec<Resolution>,
     /// The GarageBucket in another namespace that handed the bucket over.
     pub moved_from: Option<Move>,
+    /// The data of the condition `Recoverable`.
+    pub recovery: Option<Recovery>,
     /// The last generation that was applied completely.
     pub observed_generation: Option<i64>,
     /// The conditions.

@@ -9,7 +9,9 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BucketDeletionPolicy, ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
+use super::{
+    BucketDeletionPolicy, ClusterReference, Move, Name, Permissions, Recovery, Reference, Resolution, set,
+};
 use crate::reports::status::Time;
 use crate::resources::schema;
 use crate::text::units::{DurationText, InvalidUnit};
@@ -347,6 +349,8 @@ pub struct GarageKeyStatus {
     pub previous_keys: Vec<PreviousKey>,
     /// The IDs of the last 200 buckets on which the key has lost its permissions. The operator reports it if they return undeclared.
     pub revoked_buckets: Vec<String>,
+    /// The data of the condition `Recoverable`.
+    pub recovery: Option<Recovery>,
     /// The last generation that was applied completely.
     pub observed_generation: Option<i64>,
     /// The conditions.

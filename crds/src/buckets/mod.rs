@@ -95,6 +95,16 @@ pub struct Resolution {
     pub object: Option<Reference>,
 }
 
+/// The data of the condition `Recoverable`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Recovery {
+    /// With the reason `EvidenceStored`: what Garage's ledger says about this object.
+    pub evidence: Option<String>,
+    /// With the reason `Vanished`: the value of the annotation `recreate-missing` that confirms the loss.
+    pub loss_code: Option<String>,
+}
+
 /// A move from another namespace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Move {

@@ -6,6 +6,7 @@
 //! Some releases said only in a message that they ignored something. These phrases are therefore a stored format: never edit one.
 //! `crds/tests/fixtures/releases` has objects of each release.
 
+mod buckets;
 mod objects;
 
 use crate::ids::NodeId;
@@ -15,6 +16,7 @@ use crate::reports::conditions::{ConditionType, RolloutReason};
 use crate::resources::node::GarageNode;
 use crate::resources::v1beta2::{GarageCluster, GarageClusterStatus, SiteRole};
 
+pub use buckets::{evidence, loss_code};
 pub use objects::{HELPER_POD_SUFFIX, Workloads, listed_credential_sources};
 
 /// How `UnsupportedFields` begins while ignored addresses stay without effect. Since `012dba91`, the next reconcile reads it back.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use holdfast_crds::buckets::names::{ADOPT, RECREATE_MISSING};
 use holdfast_crds::buckets::{
-    BucketTarget, Catalog, GarageBucket, GarageKey, GarageReferenceGrant, Name, Referrer, ToKind,
+    BucketTarget, Catalog, GarageBucket, GarageKey, GarageReferenceGrant, Name, Recovery, Referrer, ToKind,
     oldest_owner,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -94,6 +94,7 @@ pub(crate) trait Indexed: Referrer + Resource<DynamicType = ()> + Clone + 'stati
     fn of_mut(directory: &mut Directory) -> (&mut BTreeMap<Name, Arc<Self>>, &mut Section<Self>);
     fn links(&self) -> Vec<Link>;
     fn conditions(&self) -> &[Condition];
+    fn recovery(&self) -> Option<&Recovery>;
     /// When it took its bucket or key over from another namespace.
     fn moved_at(&self) -> Option<jiff::Timestamp>;
 }
@@ -101,7 +102,7 @@ pub(crate) trait Indexed: Referrer + Resource<DynamicType = ()> + Clone + 'stati
 fn common_links(object: &impl Indexed) -> impl Iterator<Item = Link> {
     let ids = object.garage_ids().into_iter().map(|id| Link::Id(id.to_owned()));
     let named = object.references().into_iter().filter(|(kind, _)| *kind != ToKind::GarageCluster);
-    let (state, is_live) = (State::of(object.conditions()), object.meta().deletion_timestamp.is_none());
+    let (state, is_live) = (State::of(object), object.meta().deletion_timestamp.is_none());
     let is_known = is_live && object.garage_id().is_some() && state != State::WrittenOff;
     ids.chain(named.map(|(_, name)| Link::Refers(name)))
         .chain(is_known.then(|| Link::Known(object.cluster_name())))
@@ -119,6 +120,10 @@ impl Indexed for GarageBucket {
 
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    fn recovery(&self) -> Option<&Recovery> {
+        self.status.as_ref()?.recovery.as_ref()
     }
 
     fn moved_at(&self) -> Option<jiff::Timestamp> {
@@ -147,6 +152,10 @@ impl Indexed for GarageKey {
 
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+
+    fn recovery(&self) -> Option<&Recovery> {
+        self.status.as_ref()?.recovery.as_ref()
     }
 
     fn moved_at(&self) -> Option<jiff::Timestamp> {

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use holdfast_crds::buckets::names::{ADOPT, NEW_KEY};
 use holdfast_crds::buckets::{
     BucketScope, FromKind, GarageBucket, GarageBucketStatus, GarageKey, GarageKeyStatus, Name, PreviousKey,
-    Referrer,
+    Recovery, Referrer,
 };
 use holdfast_crds::reports::conditions::{AccessReason, Condition, RecoveryReason};
 use holdfast_crds::reports::status::Time;
@@ -275,11 +275,14 @@ impl Unstored {
     }
 }
 
-/// The condition of an object whose evidence is in the ledger.
-pub(crate) fn stored(evidence: &Evidence) -> Condition {
-    let message =
-        format!("Garage's ledger names this object for {} {}", evidence.subject.word(), evidence.value());
-    Condition::yes(RecoveryReason::EvidenceStored, message).written()
+/// The condition of an object whose evidence is in the ledger, and its data.
+pub(crate) fn stored(evidence: &Evidence) -> (Condition, Recovery) {
+    let evidence = format!("{} {}", evidence.subject.word(), evidence.value());
+    let message = format!("Garage's ledger names this object for {evidence}");
+    (
+        Condition::yes(RecoveryReason::EvidenceStored, message).written(),
+        Recovery { evidence: Some(evidence), loss_code: None },
+    )
 }
 
 #[derive(Debug, Clone)]

@@ -129,6 +129,7 @@ pub(crate) fn conceal_in_key(status: &mut GarageKeyStatus, id: &str) {
     for condition in &mut status.conditions {
         condition.message = condition.message.replace(id, &masked);
     }
+    status.recovery.take_if(|recovery| recovery.evidence.is_some());
 }
 
 /// Replaces the IDs whose hashes are `masked` in the status of a bucket.

@@ -1,11 +1,11 @@
 //! Tells a Garage that has lost its buckets or keys from the deletion of one of them (B21).
 //!
-//! The objects of one incident share a random code. Each keeps it in its condition `Recoverable` until Garage has its bucket or key again.
+//! The objects of one incident share a random code. Each keeps it in `status.recovery` until Garage has its bucket or key again.
 
 use holdfast_crds::buckets::names::RECREATE_MISSING;
-use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
+use holdfast_crds::buckets::{GarageBucket, GarageKey, Name, Recovery};
 use holdfast_crds::reports::conditions::{AccessReason, Condition, ConditionType, RecoveryReason};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
+use holdfast_crds::stored;
 
 use super::directory::{Directory, Indexed, Link};
 use super::evidence::{Ledger, Subject};
@@ -17,7 +17,8 @@ const PROBES: usize = 3;
 /// What an object last knew about its bucket or key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State<'a> {
-    Evidenced,
+    /// The ledger had this evidence.
+    Evidenced(&'a str),
     Unevidenced,
     /// It waits for the confirmation of this code.
     Vanished(&'a str),
@@ -26,12 +27,16 @@ pub(crate) enum State<'a> {
 }
 
 impl<'a> State<'a> {
-    pub(crate) fn of(conditions: &'a [Stored]) -> Self {
-        let Some(known) = condition(conditions, ConditionType::Recoverable) else { return Self::Unevidenced };
+    pub(crate) fn of(object: &'a impl Indexed) -> Self {
+        let Some(known) = condition(object.conditions(), ConditionType::Recoverable) else {
+            return Self::Unevidenced;
+        };
         match RecoveryReason::ALL.iter().find(|reason| reason.as_str() == known.reason) {
-            Some(RecoveryReason::EvidenceStored) => Self::Evidenced,
+            Some(RecoveryReason::EvidenceStored) => {
+                Self::Evidenced(stored::evidence(object.recovery(), known).unwrap_or_default())
+            }
             Some(RecoveryReason::Vanished) => {
-                Self::Vanished(known.message.rsplit('=').next().unwrap_or_default())
+                Self::Vanished(stored::loss_code(object.recovery(), known).unwrap_or_default())
             }
             Some(RecoveryReason::NotInGarage) => Self::WrittenOff,
             _ => Self::Unevidenced,
@@ -48,7 +53,10 @@ impl<'a> State<'a> {
 
     /// Whether a missing bucket or key is a loss, whatever has become of the others. A deletion leaves the entry in the ledger.
     pub(crate) const fn is_lost(self, has_entry: Option<bool>) -> bool {
-        matches!((self, has_entry), (Self::Evidenced, Some(false)) | (Self::Vanished(_), Some(false) | None))
+        matches!(
+            (self, has_entry),
+            (Self::Evidenced(_), Some(false)) | (Self::Vanished(_), Some(false) | None)
+        )
     }
 }
 
@@ -98,9 +106,7 @@ pub(crate) fn waiting(cluster: &Name, directory: &Directory) -> Option<Waiting> 
         directory: &'a Directory,
     ) -> impl Iterator<Item = Waiting> + use<'a, K> {
         directory.linked::<K>(&Link::Vanished(cluster.clone())).filter_map(|object| {
-            let code = State::of(object.conditions())
-                .code()
-                .filter(|code| !is_confirmed(cluster, code, directory))?;
+            let code = State::of(object).code().filter(|code| !is_confirmed(cluster, code, directory))?;
             let id = object.garage_id().map(str::to_owned);
             Some(Waiting { subject: Subject::of::<K>(), id, code: code.to_owned() })
         })
@@ -109,12 +115,13 @@ pub(crate) fn waiting(cluster: &Name, directory: &Directory) -> Option<Waiting> 
     all().find(|one| one.id.is_some()).or_else(|| all().next())
 }
 
-/// The condition and the failure of an object that waits. The message ends with the code.
+/// The condition, its data and the failure of an object that waits. After a rollback, earlier releases read the code from the end of the
+/// message.
 pub(crate) fn unconfirmed(
     cluster: &Name,
     (subject, id): (Subject, &str),
     code: &str,
-) -> (Condition, Failure) {
+) -> (Condition, Recovery, Failure) {
     let message = format!(
         "GarageCluster {cluster} has lost {} {id}, and not by the deletion of that one alone. This Garage may be empty, outdated or \
          another one, so nothing is created. Restore its metadata or correct its address, and the objects recover automatically. To \
@@ -123,7 +130,8 @@ pub(crate) fn unconfirmed(
         annotate(cluster, RECREATE_MISSING, code)
     );
     let failure = Failure { reason: AccessReason::LossUnconfirmed, ..Failure::new(message.clone()) };
-    (Condition::no(RecoveryReason::Vanished, message).written(), failure)
+    let recovery = Recovery { loss_code: Some(code.to_owned()), evidence: None };
+    (Condition::no(RecoveryReason::Vanished, message).written(), recovery, failure)
 }
 
 /// The condition of an object whose bucket or key may be replaced.

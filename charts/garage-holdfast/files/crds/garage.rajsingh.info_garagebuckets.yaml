@@ -461,6 +461,17 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              recovery:
+                description: The data of the condition `Recoverable`.
+                properties:
+                  evidence:
+                    description: "With the reason `EvidenceStored`: what Garage's ledger says about this object."
+                    type: string
+                  lossCode:
+                    description: "With the reason `Vanished`: the value of the annotation `recreate-missing` that confirms the loss."
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               resolutions:
                 description: The key that each `keyRef` stands for. It keeps its access while the entry cannot be resolved.
                 items:

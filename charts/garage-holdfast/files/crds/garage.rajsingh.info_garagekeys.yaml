@@ -458,6 +458,17 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              recovery:
+                description: The data of the condition `Recoverable`.
+                properties:
+                  evidence:
+                    description: "With the reason `EvidenceStored`: what Garage's ledger says about this object."
+                    type: string
+                  lossCode:
+                    description: "With the reason `Vanished`: the value of the annotation `recreate-missing` that confirms the loss."
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               resolutions:
                 description: The bucket that each entry of `bucketPermissions` stands for. The key keeps its access while the entry cannot be resolved.
                 items:

@@ -201,8 +201,8 @@ fn a_restored_key_keeps_what_a_bucket_that_is_not_back_yet_may_declare() {
 
 #[test]
 fn a_loss_is_distinguished_from_a_deletion() {
-    assert!(State::Evidenced.is_lost(Some(false)));
-    assert!(!State::Evidenced.is_lost(Some(true)) && !State::Evidenced.is_lost(None));
+    assert!(State::Evidenced("").is_lost(Some(false)));
+    assert!(!State::Evidenced("").is_lost(Some(true)) && !State::Evidenced("").is_lost(None));
     assert!(!State::Unevidenced.is_lost(Some(false)));
     assert!(State::Vanished("code").is_lost(None) && !State::Vanished("code").is_lost(Some(true)));
 
@@ -220,8 +220,9 @@ fn a_loss_is_distinguished_from_a_deletion() {
 
 #[test]
 fn a_confirmed_code_is_not_given_to_the_next_incident() {
-    let with = |value| {
+    let with = |value, recovery| {
         let mut bucket = bucket_b("garage/data", json!({}));
+        bucket.status.as_mut().unwrap().recovery = recovery;
         set_condition(
             &mut bucket.status.as_mut().unwrap().conditions,
             ConditionType::Recoverable,
@@ -231,11 +232,15 @@ fn a_confirmed_code_is_not_given_to_the_next_incident() {
         );
         World::default().with(&bucket)
     };
-    let mut world = with(loss::unconfirmed(&cluster(), (Subject::Bucket, "B"), "c0de").0);
+    let (mut condition, recovery, _) = loss::unconfirmed(&cluster(), (Subject::Bucket, "B"), "c0de");
+    assert!(condition.message.ends_with("=c0de"), "a rollback needs the code");
+    assert_eq!(loss::waiting(&cluster(), &with(condition.clone(), None).0).unwrap().code, "c0de");
+    condition.message = "reworded".to_owned();
+    let mut world = with(condition, Some(recovery));
     confirm(&mut world, RECREATE_MISSING, "earlier");
     assert_eq!(loss::waiting(&cluster(), &world.0).unwrap().code, "c0de");
     confirm(&mut world, RECREATE_MISSING, "c0de");
     assert_eq!(loss::waiting(&cluster(), &world.0), None);
-    let replaced = with(loss::written_off(Subject::Bucket, "B"));
+    let replaced = with(loss::written_off(Subject::Bucket, "B"), None);
     assert_eq!(loss::known::<GarageBucket>(&cluster(), &replaced.0).count(), 0);
 }

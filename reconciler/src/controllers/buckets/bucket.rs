@@ -43,6 +43,7 @@ impl Managed for GarageBucket {
         Common {
             phase: &mut status.phase,
             observed_generation: &mut status.observed_generation,
+            recovery: &mut status.recovery,
             conditions: &mut status.conditions,
         }
     }

@@ -34,6 +34,7 @@ impl Managed for GarageKey {
         Common {
             phase: &mut status.phase,
             observed_generation: &mut status.observed_generation,
+            recovery: &mut status.recovery,
             conditions: &mut status.conditions,
         }
     }

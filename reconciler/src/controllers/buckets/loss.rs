@@ -1,7 +1,6 @@
 //! Creates nothing in a Garage that has lost its buckets or keys, until an administrator confirms that (B21).
 
 use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
-use holdfast_crds::reports::conditions::ConditionType;
 
 use super::connect::Connection;
 use super::filing::Cataloged;
@@ -85,8 +84,8 @@ fn confirm<K: Managed>(
     if shared.decide(|directory| loss::is_confirmed(&cluster, &code, directory)) {
         return Ok(());
     }
-    let (condition, failure) = loss::unconfirmed(&cluster, (lost.0, &lost.1), &code);
-    run.set(ConditionType::Recoverable, Some(condition));
+    let (condition, recovery, failure) = loss::unconfirmed(&cluster, (lost.0, &lost.1), &code);
+    run.set_recoverable(Some(condition), Some(recovery));
     Err(failure)
 }
 
@@ -98,9 +97,9 @@ pub(super) async fn check_missing<K: Managed>(
 ) -> Result<(), Failure> {
     let (object, lost) = (run.object.clone(), (Subject::of::<K>(), id.to_owned()));
     let reported = run.session.memory.vanished.get(&lost).cloned();
-    let state = match (State::of(object.conditions()), &reported) {
+    let state = match (State::of(&object), &reported) {
         (State::WrittenOff, _) => return Ok(()),
-        (State::Evidenced | State::Unevidenced, Some(code)) => State::Vanished(code),
+        (State::Evidenced(_) | State::Unevidenced, Some(code)) => State::Vanished(code),
         (state, _) => state,
     };
     let has_entry = run.session.ledger(connection).await?.map(|ledger| ledger.has(lost.0, id));
@@ -108,7 +107,7 @@ pub(super) async fn check_missing<K: Managed>(
         confirm(run, &lost, state.code().map(str::to_owned))?;
     }
     run.session.memory.vanished.remove(&lost);
-    run.set(ConditionType::Recoverable, Some(loss::written_off(lost.0, id)));
+    run.set_recoverable(Some(loss::written_off(lost.0, id)), None);
     Ok(())
 }
 
@@ -133,9 +132,9 @@ pub(super) async fn check_new<K: Managed>(
     };
     if let Some(lost) = lost {
         run.session.confirm_missing(connection, lost.0.word(), &lost.1)?;
-        let own = State::of(run.object.conditions()).code().map(str::to_owned);
+        let own = State::of(&run.object).code().map(str::to_owned);
         confirm(run, &lost, own)?;
     }
-    run.set(ConditionType::Recoverable, None);
+    run.set_recoverable(None, None);
     Ok(())
 }

@@ -83,32 +83,29 @@ impl Metrics {
     }
 
     pub(super) fn count(&self, catalog: &Catalog) {
-        let buckets = catalog
-            .buckets
-            .values()
-            .map(|one| one.status.as_ref().map(|status| (&status.phase, &status.conditions)));
-        let keys = catalog
-            .keys
-            .values()
-            .map(|one| one.status.as_ref().map(|status| (&status.phase, &status.conditions)));
+        let buckets = catalog.buckets.values().map(|one| {
+            one.status.as_ref().map(|status| (&status.phase, &status.conditions, State::of(&**one)))
+        });
+        let keys = catalog.keys.values().map(|one| {
+            one.status.as_ref().map(|status| (&status.phase, &status.conditions, State::of(&**one)))
+        });
         for (kind, statuses) in [(Kind::Bucket, buckets.collect::<Vec<_>>()), (Kind::Key, keys.collect())] {
             let set = |gauge: &Gauge, count: usize| gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
             for phase in PHASES {
                 let phases = statuses
                     .iter()
-                    .map(|status| status.and_then(|(phase, _)| phase.as_deref()).unwrap_or("Pending"));
+                    .map(|status| status.and_then(|(phase, ..)| phase.as_deref()).unwrap_or("Pending"));
                 set(
                     &self.objects.get_or_create(&[("kind", kind.name()), ("phase", phase)]),
                     phases.filter(|one| *one == phase).count(),
                 );
             }
-            let vanished =
-                statuses.iter().flatten().filter(|(_, conditions)| State::of(conditions).code().is_some());
+            let vanished = statuses.iter().flatten().filter(|(.., state)| state.code().is_some());
             set(&self.vanished.get_or_create(&[("kind", kind.name())]), vanished.count());
             let adopted = statuses
                 .iter()
                 .flatten()
-                .filter_map(|(_, conditions)| condition(conditions, ConditionType::Adopted));
+                .filter_map(|(_, conditions, _)| condition(conditions, ConditionType::Adopted));
             set(
                 &self.unadopted.get_or_create(&[("kind", kind.name())]),
                 adopted.filter(|one| one.status == "False").count(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
-use holdfast_crds::buckets::{GarageKey, Name, Referrer, ToKind, is_released};
+use holdfast_crds::buckets::{GarageKey, Name, Recovery, Referrer, ToKind, is_released};
 use holdfast_crds::reports::conditions::{
     AccessReason, AdoptionReason, Condition, ConditionType, PendingReason,
 };
@@ -23,6 +23,7 @@ use super::{Shared, ledger, lock};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Subject, Unstored};
 use crate::buckets::handover::Sighting;
+use crate::buckets::loss::State;
 use crate::buckets::pace::{self, Need, Priority};
 use crate::buckets::record::{Record, Recorded};
 use crate::buckets::{
@@ -42,6 +43,7 @@ const LISTED: usize = 8;
 pub(super) struct Common<'a> {
     pub phase: &'a mut Option<String>,
     pub observed_generation: &'a mut Option<i64>,
+    pub recovery: &'a mut Option<Recovery>,
     pub conditions: &'a mut Vec<Stored>,
 }
 
@@ -246,15 +248,15 @@ impl<K: Managed> Run<'_, K> {
     /// Makes the ledger match the status, and reports that (B19). A failure holds up nothing else.
     async fn keep_evidence(&mut self) {
         if !self.is_adopted() || !self.shared.decide(|directory| directory.is_owner(&self.object)) {
-            return self.set(ConditionType::Recoverable, None);
+            return self.set_recoverable(None, None);
         }
         let result = match K::evidence(self) {
             Ok(wanted) if self.object.garage_id() != Some(&wanted.id) => return,
             Ok(mut wanted) => {
                 wanted.tenancy = self.shared.decide(|directory| directory.identities.tenancy(&self.object));
                 let stored = evidence::stored(&wanted);
-                let known = condition(self.object.conditions(), ConditionType::Recoverable);
-                let was_stored = known.is_some_and(|known| known.message == stored.message);
+                let was_stored =
+                    stored.1.evidence.as_deref().map(State::Evidenced) == Some(State::of(&self.object));
                 match ledger::keep(&mut self.session, &wanted, was_stored).await {
                     Err(Unstored::Unread(_)) if was_stored => Ok(stored),
                     result => result.map(|()| stored),
@@ -265,7 +267,15 @@ impl<K: Managed> Run<'_, K> {
         if matches!(result, Err(Unstored::Unread(_) | Unstored::Unwritten(_))) {
             self.again_within(ledger::RETRY.max(self.shared.period() / CLUSTER_RETRIES));
         }
-        self.set(ConditionType::Recoverable, Some(result.unwrap_or_else(Unstored::condition)));
+        match result {
+            Ok((condition, recovery)) => self.set_recoverable(Some(condition), Some(recovery)),
+            Err(why) => self.set_recoverable(Some(why.condition()), None),
+        }
+    }
+
+    pub(super) fn set_recoverable(&mut self, condition: Option<Condition>, recovery: Option<Recovery>) {
+        *K::common(&mut self.status).recovery = recovery;
+        self.set(ConditionType::Recoverable, condition);
     }
 
     /// Has the evidence for a bucket or key removed, once no object has its ID.

@@ -105,7 +105,7 @@ pub(super) fn of_cluster(shared: &Shared, cluster: &Name) {
 pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     fn of<K: Indexed>(shared: &Shared, directory: &Directory, kind: Kind, cluster: &Name) {
         for (name, object) in K::of(directory).0 {
-            let is_waiting = is_in_transit(&**object) || State::of(object.conditions()).is_missing();
+            let is_waiting = is_in_transit(&**object) || State::of(&**object).is_missing();
             if is_waiting && object.cluster_name() == *cluster {
                 shared.enqueue(kind, name);
             }
