@@ -91,7 +91,7 @@ fn needs_cluster_scope(from: &impl Referrer, field: &'static str, what: &str) ->
          the GarageReferenceGrant in namespace {}",
         cluster.namespace
     );
-    Problem::new(Rule::B4, field, &message)
+    Problem::new(Rule::B4, field, &message).about(cluster)
 }
 
 /// The step by which the namespace of `owner` consents to a handover.
@@ -159,7 +159,7 @@ impl Catalog {
             namespace_of(from),
             to.name
         );
-        Err(Problem::new(Rule::B3, field, &message))
+        Err(Problem::new(Rule::B3, field, &message).about(to).about(namespace_of(from)))
     }
 
     /// Whether a GarageBucket may use its cluster and manage the bucket that it names.
@@ -185,7 +185,7 @@ impl Catalog {
              GarageCluster {cluster}",
             cluster.namespace
         );
-        Err(Problem::new(Rule::B4, "bucketId", &message))
+        Err(Problem::new(Rule::B4, "bucketId", &message).about(cluster))
     }
 
     /// B5 for a key.
@@ -216,7 +216,7 @@ impl Catalog {
                     "names bucket {}, which has no GarageBucket that this key may refer to",
                     Quoted(bucket)
                 );
-                Err(needs_cluster_scope(key, "bucketPermissions", &what))
+                Err(needs_cluster_scope(key, "bucketPermissions", &what).about(bucket))
             }
         }
     }

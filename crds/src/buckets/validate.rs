@@ -53,11 +53,18 @@ pub struct Problem {
     pub field: &'static str,
     /// The field, the reason and the next step. It never contains a secret.
     pub message: String,
+    /// The names and namespaces that it depends on, which may come from other fields.
+    pub(crate) names: Vec<String>,
 }
 
 impl Problem {
     pub(super) fn new(rule: Rule, field: &'static str, what: &str) -> Self {
-        Self { rule, field, message: format!("spec.{field} {what}") }
+        Self { rule, field, message: format!("spec.{field} {what}"), names: Vec::new() }
+    }
+
+    pub(super) fn about(mut self, name: impl fmt::Display) -> Self {
+        self.names.push(name.to_string());
+        self
     }
 }
 
@@ -207,15 +214,27 @@ struct Problems(Vec<Problem>);
 
 impl Problems {
     fn require(&mut self, holds: bool, field: &'static str, what: impl fmt::Display) {
+        self.require_of("", holds, field, what);
+    }
+
+    /// For a `name` that may default to the name or the namespace of the object.
+    fn require_of(
+        &mut self,
+        name: impl fmt::Display,
+        holds: bool,
+        field: &'static str,
+        what: impl fmt::Display,
+    ) {
         if !holds {
-            self.0.push(Problem::new(Rule::B1, field, &what.to_string()));
+            self.0.push(Problem::new(Rule::B1, field, &what.to_string()).about(name));
         }
     }
 
     fn name(&mut self, field: &'static str, name: &Name) {
         let is_valid =
             is_dns_subdomain(&name.name) && (name.namespace.is_empty() || is_dns_label(&name.namespace));
-        self.require(
+        self.require_of(
+            name,
             is_valid,
             field,
             format_args!("names {}, which is not a valid object name", Quoted(&name.to_string())),
@@ -243,9 +262,10 @@ impl Problems {
             || alias.split('.').any(|label| label.starts_with("xn--"))
             || alias.ends_with("-s3alias")
             || alias.starts_with(RESERVATION_PREFIX);
-        let alias = Quoted(alias);
-        self.require(is_valid, field, format_args!("needs a bucket name of 3 to 63 lowercase letters, digits, dots and hyphens that starts and ends with a letter or digit, not {alias}"));
-        self.require(
+        let (name, alias) = (alias, Quoted(alias));
+        self.require_of(name, is_valid, field, format_args!("needs a bucket name of 3 to 63 lowercase letters, digits, dots and hyphens that starts and ends with a letter or digit, not {alias}"));
+        self.require_of(
+            name,
             !is_reserved,
             field,
             format_args!(
@@ -313,7 +333,7 @@ impl Problems {
                         Quoted(id)
                     ),
                 );
-                self.require(source.name != key.secret_name(), "importKey", format_args!("names Secret {source}, which is also the generated Secret; set another spec.secretTemplate.name"));
+                self.require_of(&source, source.name != key.secret_name(), "importKey", format_args!("names Secret {source}, which is also the generated Secret; set another spec.secretTemplate.name"));
             }
             (None, Some(id), Some(secret)) => {
                 self.require(
@@ -336,16 +356,14 @@ impl Problems {
     }
 
     fn template(&mut self, key: &GarageKey, template: &SecretTemplate) {
-        let mut require = |holds: bool, what: fmt::Arguments<'_>| self.require(holds, "secretTemplate", what);
         let is_word = |text: &str| {
             !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
         };
         let name = key.secret_name();
         let is_snapshot = name == import_snapshot(&Name::of(key).name);
-        require(
-            is_dns_subdomain(name) && !is_snapshot,
-            format_args!("cannot name the Secret {}; choose another name", Quoted(name)),
-        );
+        let what = format_args!("cannot name the Secret {}; choose another name", Quoted(name));
+        self.require_of(name, is_dns_subdomain(name) && !is_snapshot, "secretTemplate", what);
+        let mut require = |holds: bool, what: fmt::Arguments<'_>| self.require(holds, "secretTemplate", what);
         // Kubernetes turns these into credentials for the cluster itself.
         let kind = template.secret_type();
         let is_token =

@@ -76,7 +76,7 @@ fn report_problem(subject: &mut Subject<'_>, value: &Value, level: Level, proble
         return;
     }
     let is_unfilled = contains_placeholder(&value["spec"][field])
-        || has_placeholder(&problem.message)
+        || problem.names.iter().any(|name| has_placeholder(name))
         || (problem.rule != Rule::B1 && contains_placeholder(&value["spec"]["clusterRef"]));
     // Kustomize or Flux may set the namespace later.
     let needs_namespace = field == "importKey"

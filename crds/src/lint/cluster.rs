@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde_json::{Value, json};
 
 use super::kustomize::Role;
-use super::sites::Site;
+use super::sites::{IMAGE, Site};
 use super::subject::Parsed;
 use super::{Severity, Subject, snapshots};
 use crate::ids::Quoted;
@@ -16,6 +16,7 @@ use crate::resources::convert::{Problem, Version, convert_value};
 use crate::resources::extras;
 use crate::resources::spec::PodFields;
 use crate::text::manifest::{Node, Position, has_placeholder};
+use crate::text::version;
 use crate::validate::{
     About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
     Subject as AdmissionSubject, findings, stored_requests,
@@ -75,7 +76,9 @@ pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
                     continue;
                 }
                 // `sites` reports the version, also of a site that admission does not see.
-                if warning.text.ends_with(crate::text::version::UNTESTED) {
+                if warning.about == About::Field(&IMAGE)
+                    && version::Version::of_image(subject.text(&IMAGE)).is_some()
+                {
                     continue;
                 }
                 subject.add(position(subject, warning.about), Severity::Warning, "V13", warning.text);

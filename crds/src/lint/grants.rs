@@ -113,7 +113,7 @@ impl Grants {
         let ungranted = needs.grants.difference(&self.namespaces).next();
         let mut is_reported = false;
         for problem in object.forbidden(&self.possible) {
-            if open.is_empty() || has_placeholder(&problem.message) {
+            if open.is_empty() || problem.names.iter().any(|name| has_placeholder(name)) {
                 continue;
             }
             let (level, condition) = match (problem.rule, problem.field) {

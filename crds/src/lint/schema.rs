@@ -65,11 +65,11 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
         _ if nulls::is_null(node) => return,
         None if schema.x_kubernetes_int_or_string == Some(true) => is_text || is_whole,
         Some("integer") => is_whole,
-        Some("number") => node.type_name() == "a number",
+        Some("number") => matches!(node.data, Data::Scalar(Value::Number(_))),
         Some("string") => is_text,
-        Some("boolean") => node.type_name() == "a boolean",
-        Some("array") => node.type_name() == "a list",
-        Some("object") => node.type_name() == "a mapping",
+        Some("boolean") => matches!(node.data, Data::Scalar(Value::Bool(_))),
+        Some("array") => matches!(node.data, Data::List(_)),
+        Some("object") => matches!(node.data, Data::Map(_)),
         _ => true,
     };
     if !fits {

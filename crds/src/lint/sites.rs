@@ -16,7 +16,7 @@ use crate::text::version::{self, Version};
 use crate::validate::ClusterView;
 
 const VERSION_RULE: &str = "Garage version";
-const IMAGE: [&str; 2] = ["spec", "image"];
+pub(super) const IMAGE: [&str; 2] = ["spec", "image"];
 /// The releases that exit at startup when Kubernetes or Consul discovery is on.
 const CRASH_WITH_DISCOVERY: [&str; 2] = ["2.3.0", "2.4.0"];
 

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::kustomize::Role;
 use super::{Severity, Subject};
-use crate::reports::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, refusal};
+use crate::reports::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, SnapshotState, refusal};
 use crate::text::manifest::has_placeholder;
-use crate::validate::{ClusterView, Fact};
+use crate::validate::{ClusterView, Fact, Member};
 
 const RULE: &str = "snapshots";
 const PATH: [&str; 3] = ["spec", "storage", "metadataAutoSnapshotInterval"];
@@ -35,7 +35,7 @@ fn without_interval(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &
     let at = subject.at(&PATH);
     let step = format!("set spec.storage.metadataAutoSnapshotInterval to {DEFAULT_INTERVAL}");
     match stored {
-        Fact::Known(Some(stored)) if takes_none(stored) => {
+        Fact::Known(Some(stored)) if takes_none(subject, stored) => {
             subject.add(at, Severity::Warning, RULE, NONE_TAKEN);
         }
         Fact::Known(_) => {}
@@ -55,10 +55,15 @@ fn without_interval(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &
     }
 }
 
-fn takes_none(stored: &str) -> bool {
+/// Whether a member runs without snapshots, although neither the stored site nor its GarageNode turns them off.
+fn takes_none(subject: &Subject<'_>, stored: &str) -> bool {
     let stored: Value = serde_json::from_str(stored).unwrap_or_default();
-    let mut conditions = stored["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["message"].as_str().is_some_and(|text| text.contains(NONE_TAKEN)))
+    let is_unset = |storage: &Value| storage[PATH[2]].is_null();
+    let lacks = |it: &Member| {
+        it.snapshots == Some(SnapshotState::Disabled) && it.storage.as_ref().is_none_or(is_unset)
+    };
+    is_unset(&stored["spec"]["storage"])
+        && matches!(subject.live().members(subject.namespace(), subject.name()), Fact::Known(all) if all.iter().any(lacks))
 }
 
 #[cfg(test)]
@@ -67,9 +72,8 @@ mod tests {
 
     use super::*;
     use crate::lint::{Live, lint};
-    use crate::validate::Member;
 
-    struct Stored(Option<String>);
+    struct Stored(Option<String>, Option<SnapshotState>);
 
     impl Live for Stored {
         fn cluster(&self, _: &str, _: &str) -> Fact<Option<String>> {
@@ -79,30 +83,29 @@ mod tests {
             Fact::Known(None)
         }
         fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
-            Fact::Known(Vec::new())
+            Fact::Known(vec![Member { snapshots: self.1, ..Member::default() }])
         }
     }
 
-    fn found(factor: u8, interval: Option<&str>, reported: Option<&str>) -> Vec<Severity> {
+    fn found(factor: u8, interval: Option<&str>, reported: Option<SnapshotState>) -> Vec<Severity> {
         let mut cluster = json!({
             "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"name": "a", "namespace": "o"},
             "spec": {"replication": {"factor": factor}, "storage": {"replicas": 3}},
         });
-        let mut stored = cluster.clone();
-        stored["status"] = json!({"conditions": [{"type": "NodeLocalPoolsReady", "message": reported}]});
+        let stored = cluster.clone();
         if let Some(interval) = interval {
             cluster["spec"]["storage"]["metadataAutoSnapshotInterval"] = interval.into();
         }
-        let report = lint("f", &cluster.to_string(), &Stored(reported.map(|_| stored.to_string())));
+        let report = lint("f", &cluster.to_string(), &Stored(reported.map(|_| stored.to_string()), reported));
         report.findings.iter().filter(|it| it.rule == RULE).map(|it| it.severity).collect()
     }
 
     #[test]
     fn lint_warns_of_a_running_site_without_snapshots_and_of_a_single_copy_without_them() {
         assert_eq!(found(3, None, None), []);
-        assert_eq!(found(3, None, Some("all is well")), []);
-        assert_eq!(found(3, None, Some(NONE_TAKEN)), [Severity::Warning]);
-        assert_eq!(found(3, Some("6h"), Some(NONE_TAKEN)), []);
+        assert_eq!(found(3, None, Some(SnapshotState::Scheduled)), []);
+        assert_eq!(found(3, None, Some(SnapshotState::Disabled)), [Severity::Warning]);
+        assert_eq!(found(3, Some("6h"), Some(SnapshotState::Disabled)), []);
         assert_eq!(found(3, Some(""), None), []);
         assert_eq!(found(1, Some(""), None), [Severity::Warning]);
         assert_eq!(found(3, Some("off"), None), [Severity::Error]);

@@ -453,6 +453,8 @@ pub struct Member {
     pub storage: Option<serde_json::Value>,
     /// `status.boundVolumes`.
     pub bound_volumes: crate::storage::claims::BoundVolumes,
+    /// `status.snapshots.state`, which only lint reads.
+    pub snapshots: Option<crate::reports::snapshots::SnapshotState>,
 }
 
 impl Member {
@@ -467,6 +469,7 @@ impl Member {
             pin: node.annotation(RECOVERY_PIN).filter(|pin| !pin.is_empty()).map(str::to_owned),
             storage: node.spec.storage.clone(),
             bound_volumes: node.status.as_ref().map_or_default(|status| status.bound_volumes.clone()),
+            snapshots: node.status.as_ref().and_then(|status| Some(status.snapshots.as_ref()?.state)),
         })
     }
 }
@@ -481,6 +484,7 @@ impl From<&NodeView<'_>> for Member {
             pin: text(&node.pin),
             storage: volumes::storage(node),
             bound_volumes: node.bound_volumes.clone(),
+            snapshots: None,
         }
     }
 }

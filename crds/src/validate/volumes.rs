@@ -10,7 +10,7 @@ use crate::ids::Quoted;
 use crate::operations::remedies::{Remedies, Remedy};
 use crate::operations::replace_disk::successor::is_successor_name;
 use crate::resources::convert::Version;
-use crate::storage::claims::{Claim, Volumes, advised, slot_name};
+use crate::storage::claims::{Claim, Volumes, slot_name};
 
 const STORAGE: About = About::Field(&["spec", "storage"]);
 
@@ -60,21 +60,22 @@ pub(super) fn of_cluster(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, l
     let Some(after) = usable(before.as_ref(), group_volumes(texts))? else { return Ok(Vec::new()) };
     let Some(old) = old else { return Ok(unintended_group(new, texts).into_iter().collect()) };
     let is_rebuilt = rebuild::state(old, new).allows_changes();
+    let remedies = Some(new.remedies());
     // The members show what runs. The stored spec may not, if it was changed while the webhook was down.
     for (_, member) in group_members(new, members(STORAGE, Rule::V26, lookup)?) {
         let Ok(running) = Volumes::of_node(member.storage.as_ref()) else { continue };
         let running = running.as_bound(&member.bound_volumes);
-        let stored = before.iter().flatten().flat_map(|before| running.forbidden_changes(before, false));
+        let stored =
+            before.iter().flatten().flat_map(|before| running.forbidden_changes(before, false, remedies));
         let stored: Vec<String> = stored.collect();
         let first = |volumes: &Volumes| {
-            volumes.forbidden_changes(&after, false).into_iter().find(|it| !stored.contains(it))
+            volumes.forbidden_changes(&after, false, remedies).into_iter().find(|it| !stored.contains(it))
         };
         let refused = match (first(&running.clone().as_rebuilt(&after)), first(&running)) {
             (Some(change), _) => change,
             (None, Some(change)) if !is_rebuilt => change + &rebuild::advice(new),
             _ => continue,
         };
-        let refused = advised(&refused, new.remedies());
         return Err(STORAGE.refuse(Rule::V26, format_args!("{}: {refused}", Quoted(&member.kubernetes_node))));
     }
     Ok(Vec::new())
@@ -149,12 +150,13 @@ pub(super) fn needs_cluster<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r
 pub(super) fn needs_site<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r str, &'r str)> {
     let (new, old) = (with_new_volumes(change)?, change.old.as_ref().filter(|old| old.node_id.is_some())?);
     let before = Volumes::of_node(storage(old).as_ref()).ok()?.as_bound(&old.bound_volumes);
-    (!before.forbidden_changes(&Volumes::of_node(storage(new).as_ref()).ok()?, false).is_empty())
+    (!before.forbidden_changes(&Volumes::of_node(storage(new).as_ref()).ok()?, false, None).is_empty())
         .then_some((&*new.namespace, &*new.cluster))
 }
 
 fn needs_rebuild(before: &Volumes, after: &Volumes) -> bool {
-    before.forbidden_changes(after, false) != before.clone().as_rebuilt(after).forbidden_changes(after, false)
+    before.forbidden_changes(after, false, None)
+        != before.clone().as_rebuilt(after).forbidden_changes(after, false, None)
 }
 
 /// V25 to V27 for a GarageNode.
@@ -185,7 +187,7 @@ fn keeps_volumes(
     let rebuilt = (needs_rebuild && rebuild::permits_volumes(&new.name, after, lookup)?)
         .then(|| before.clone().as_rebuilt(after));
     let before = rebuilt.as_ref().unwrap_or(before);
-    if before.forbidden_changes(after, false).is_empty() {
+    if before.forbidden_changes(after, false, None).is_empty() {
         return Ok(None);
     }
     let service = match &lookup.parent {
@@ -193,12 +195,13 @@ fn keeps_volumes(
         Fact::Unknown(why) => return Err(STORAGE.undecided(Rule::V26, why)),
     };
     let is_held = service.is_some_and(|it| it.member_name() == new.name && it.phase == "OutOfService");
-    let Some(change) = before.forbidden_changes(after, is_held).into_iter().next() else { return Ok(None) };
     let remedies = match &lookup.site {
         Fact::Known(Some(site)) => Some(Remedies::of(&site.cluster)),
         _ => None,
     };
-    let change = remedies.map_or_else(|| change.clone(), |it| advised(&change, it));
+    let Some(change) = before.forbidden_changes(after, is_held, remedies).into_iter().next() else {
+        return Ok(None);
+    };
     if new.suspended {
         return Ok(Some(STORAGE.warn(format!(
             "spec.storage: unless this reverts an earlier edit or the StatefulSet is deleted, the operator ignores it: {change}"

@@ -263,8 +263,8 @@ impl Volumes {
 
     /// The changes in `next` that would move a member with data to another disk, or that are impossible for its claims. Each
     /// entry names the value, the reason and the next step. While the member `is_held`, it may be given another
-    /// `existingClaim`.
-    pub fn forbidden_changes(&self, next: &Self, is_held: bool) -> Vec<String> {
+    /// `existingClaim`. With `remedies`, the next step is one that the site can take.
+    pub fn forbidden_changes(&self, next: &Self, is_held: bool, remedies: Option<Remedies>) -> Vec<String> {
         let change = |before: &Volume| {
             let name = &before.name;
             let Some(after) = next.all().find(|after| after.name == *name) else {
@@ -281,20 +281,20 @@ impl Volumes {
                     Quoted(&after.mount)
                 ));
             }
-            claim_change(name, &before.claim, &after.claim, is_held)
+            claim_change(name, &before.claim, &after.claim, is_held, remedies)
         };
         self.all().filter_map(change).collect()
     }
 }
 
-const HOLD_FIRST: &str = "hold the member first, then name the new claim in existingClaim";
-
-/// An entry of [`Volumes::forbidden_changes`], with advice that this site can follow.
-pub fn advised(change: &str, remedies: Remedies) -> String {
-    change.replace(HOLD_FIRST, remedies.advise(Remedy::Hold, HOLD_FIRST))
-}
-
-fn claim_change(name: &str, before: &Claim, after: &Claim, is_held: bool) -> Option<String> {
+fn claim_change(
+    name: &str,
+    before: &Claim,
+    after: &Claim,
+    is_held: bool,
+    remedies: Option<Remedies>,
+) -> Option<String> {
+    const HOLD_FIRST: &str = "hold the member first, then name the new claim in existingClaim";
     let class = |spec: &ClaimSpec| {
         spec.storage_class_name
             .as_deref()
@@ -320,7 +320,8 @@ fn claim_change(name: &str, before: &Claim, after: &Claim, is_held: bool) -> Opt
         (Claim::Existing(before), Claim::Existing(after)) if before == after => None,
         (_, Claim::Existing(_)) if is_held => None,
         _ => Some(format!(
-            "volume {name} would be another claim, which is another disk: set it back. To replace a disk, {HOLD_FIRST}"
+            "volume {name} would be another claim, which is another disk: set it back. To replace a disk, {}",
+            remedies.map_or(HOLD_FIRST, |it| it.advise(Remedy::Hold, HOLD_FIRST))
         )),
     }
 }

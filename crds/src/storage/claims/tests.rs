@@ -88,7 +88,7 @@ fn only_changes_that_keep_each_disk_are_allowed() {
         (json!({ "dataPaths": [a] }), json!({ "dataPaths": [a, b] }), false, None),
         (json!({ "dataPaths": [a] }), json!({ "dataPaths": [b, a] }), false, Some("would move")),
     ] {
-        let changes = node(&before).unwrap().forbidden_changes(&node(&after).unwrap(), is_held);
+        let changes = node(&before).unwrap().forbidden_changes(&node(&after).unwrap(), is_held, None);
         match named {
             None => assert_eq!(changes, [""; 0]),
             Some(named) => assert!(changes.len() == 1 && changes[0].contains(named), "{changes:?}"),
@@ -108,6 +108,6 @@ fn what_never_reached_a_claim_can_be_taken_back() {
         (json!({}), 2),
     ] {
         let running = mistyped.clone().as_bound(&BoundVolumes::deserialize(&bound).unwrap());
-        assert_eq!(running.forbidden_changes(&reverted, false).len(), refusals, "{bound}");
+        assert_eq!(running.forbidden_changes(&reverted, false, None).len(), refusals, "{bound}");
     }
 }

@@ -129,7 +129,7 @@ pub(crate) fn plan(
         if cluster.rebuild().allows_changes() {
             before = before.as_rebuilt(&after);
         }
-        before.forbidden_changes(&after, false).into_iter().next()
+        before.forbidden_changes(&after, false, None).into_iter().next()
     });
     if let Some(why) = &forbidden {
         let message = format!("the default storage group keeps its members and their volumes, because {why}");

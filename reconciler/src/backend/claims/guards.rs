@@ -9,7 +9,6 @@ use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::claims::Volumes;
-use holdfast_crds::storage::claims::advised;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -61,12 +60,12 @@ fn keep_volumes(
     if view.cluster.rebuild().allows_changes() {
         running = running.as_rebuilt(wanted);
     }
-    let forbidden = running.forbidden_changes(wanted, is_held);
+    let forbidden = running.forbidden_changes(wanted, is_held, Some(Remedies::of(&view.cluster)));
     if !forbidden.is_empty() {
         let message = format!(
             "{} keeps its StatefulSet as it is, because {}",
             member.member_name,
-            advised(&forbidden.join("; "), Remedies::of(&view.cluster))
+            forbidden.join("; ")
         );
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
         member.volumes = None;
