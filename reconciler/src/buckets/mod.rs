@@ -133,14 +133,13 @@ fn differences<'a>(
     let skipped = skipped.map(|why| format!("apply an entry that cannot be compared yet ({why})"));
     let unreadable = unreadable
         .map(|name| format!("apply permissions that cannot be compared yet ({name} cannot be parsed)"));
+    let name = |id: &String| alias(id).map_or_else(|| format!("{id:.16}"), str::to_owned);
     let described = changes.iter().map(|Change { call, .. }| match call {
-        Call::Allow { bucket, .. } | Call::Deny { bucket, .. } => {
-            let id = format!("{bucket:.16}");
-            call.to_string().replacen(
-                &format!("bucket {id}"),
-                &format!("bucket {}", alias(bucket).unwrap_or(&id)),
-                1,
-            )
+        Call::Allow { bucket, key, permissions } => {
+            format!("grant {permissions} on bucket {} to key {key}", name(bucket))
+        }
+        Call::Deny { bucket, key, permissions } => {
+            format!("revoke {permissions} on bucket {} from key {key}", name(bucket))
         }
         _ => call.to_string(),
     });

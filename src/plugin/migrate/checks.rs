@@ -313,26 +313,13 @@ fn other(inventory: &Inventory, object: &Value, found: &mut Findings) {
             found.warnings.push(format!("{title} is not Ready under garage-operator"));
         }
         (true, Some(adopted)) if adopted["status"] != "True" => {
-            found.decisions.push(format!("{title}: {}", with_aliases(inventory, text(&adopted["message"]))));
+            found.decisions.push(format!("{title}: {}", text(&adopted["message"])));
         }
         (true, None) if object["status"]["phase"] == "Ready" => found.pending.push(format!(
             "{title}: the operator has not checked it yet. If that lasts, check the chart value buckets.manage"
         )),
         _ => {}
     }
-}
-
-/// A difference names a bucket by the first 16 digits of its ID.
-fn with_aliases(inventory: &Inventory, message: &str) -> String {
-    inventory.others.iter().fold(message.to_owned(), |message, bucket| {
-        let status = &bucket["status"];
-        match text(&status["bucketId"]).get(..16).zip(status["globalAlias"].as_str()) {
-            Some((id, alias)) => {
-                message.replace(&format!("bucket {id} "), &format!("bucket {alias} ({id}) "))
-            }
-            None => message,
-        }
-    })
 }
 
 fn parse(object: &Value) -> Option<Object> {

@@ -526,8 +526,7 @@ fn a_difference_asks_for_a_review_and_names_the_bucket() {
             of_site("GarageBucket", "garage", "b", json!({})),
             of_site("GarageKey", "garage", "k", json!({})),
         ];
-        it.others[0]["status"] = json!({"bucketId": "ab".repeat(32), "globalAlias": "photos"});
-        let message = format!("revoke read on bucket {} from key GK1", "ab".repeat(8));
+        let message = "revoke read on bucket photos from key GK1";
         it.others[1]["status"]["conditions"] =
             json!([{"type": "Adopted", "status": "False", "message": message}]);
     });

@@ -177,15 +177,10 @@ impl Plan<'_> {
         unprepared.map(|it| format!("the operator has not prepared member {} yet", it.node_name()))
     }
 
-    /// What the operator reports, apart from the members that wait for their old Pods.
+    /// What the operator reports while its members are not ready.
     fn operator_says(&self) -> Option<String> {
         let ready = condition(self.facts.cluster()?, ConditionType::NodeLocalPoolsReady.as_str())?;
-        let is_expected = |part: &str| {
-            ["moved in", "migrate --statefulset", "until its move"].iter().any(|it| part.contains(it))
-        };
-        let parts: Vec<&str> = text(&ready["message"]).split("; ").filter(|it| !is_expected(it)).collect();
-        (ready["status"] != "True" && !parts.is_empty())
-            .then(|| format!("the operator says: {}", parts.join("; ")))
+        (ready["status"] != "True").then(|| format!("the operator says: {}", text(&ready["message"])))
     }
 
     /// An old and a new Pod do not find each other if both have a new address.

@@ -282,6 +282,17 @@ fn a_pod_is_stopped_only_while_everything_else_is_in_place(
 }
 
 #[test]
+fn a_move_that_waits_shows_all_that_the_operator_reports() {
+    let mut facts = applied();
+    stop(&mut facts, "garage-2");
+    let message = "members that have moved in show no layout";
+    facts.inventory.clusters[0]["status"] =
+        json!({"conditions": [{"type": "NodeLocalPoolsReady", "status": "False", "message": message}]});
+    let (_, text) = run(&facts, Direction::Here);
+    assert!(text.contains(message), "{text}");
+}
+
+#[test]
 fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_workloads() {
     let mut facts = applied();
     (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
