@@ -2,11 +2,9 @@
 
 mod cli;
 mod commands;
-mod disks;
 mod domain;
 mod logging;
 mod metrics;
-mod proxy;
 mod serve;
 mod traces;
 

@@ -25,7 +25,7 @@ use secrecy::ExposeSecret;
 use tower::{BoxError, Service, ServiceBuilder};
 
 /// The client of a configuration. The error says what is wrong, in words.
-pub(crate) fn client(mut config: Config) -> Result<Client, String> {
+pub fn client(mut config: Config) -> Result<Client, String> {
     let proxy = chosen(&config, |name| std::env::var(name).ok());
     let in_words = |error: &dyn std::fmt::Display| error.to_string();
     config.proxy_url = None;

@@ -103,7 +103,7 @@ fn client_of(mut config: kube::Config, silence: Duration) -> Result<Client, Stri
     // It counts from the request, not from when its connection was used last.
     config.reset_reader_on_write = true;
     config.default_retry = false;
-    crate::proxy::client(config)
+    garage_holdfast::proxy::client(config)
 }
 
 async fn serve(args: ServeArgs) -> Result<(), String> {

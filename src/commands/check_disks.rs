@@ -8,6 +8,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use garage_holdfast::disks::read::{
+    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, any, at, has, has_blocks, has_database, identity,
+    if_present, is_open,
+};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::reports::status::Time;
@@ -19,11 +23,6 @@ use serde::Deserialize;
 
 use super::postpone::TERMINATION_LOG;
 use super::switch_layout::{FILE as LAYOUT, MARKER};
-use crate::disks::read::{
-    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, any, at, has, has_blocks, has_database, identity,
-    if_present, is_open,
-};
-
 /// What the check keeps in the metadata directory.
 const MEMORY: &str = "holdfast-start.json";
 /// The addresses that Garage dials when it starts, and where they are kept after a move.

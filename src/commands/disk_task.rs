@@ -20,7 +20,7 @@ pub(crate) struct Args {
 /// The plugin reads the result from the termination message, for which it needs no access to logs.
 pub(crate) fn main(args: &Args) -> ExitCode {
     let mut lines = Vec::new();
-    let result = crate::disks::run(&args.task, Timestamp::now(), &mut lines);
+    let result = garage_holdfast::disks::run(&args.task, Timestamp::now(), &mut lines);
     lines.extend(result.as_ref().err().map(ToString::to_string));
     let text = lines.join("\n");
     println!("{text}");

@@ -43,8 +43,8 @@ impl Cluster {
                 "" => "default".to_owned(),
                 named => named.to_owned(),
             };
-            let client =
-                crate::proxy::client(config).map_err(|error| format!("context {context:?}: {error}"))?;
+            let client = garage_holdfast::proxy::client(config)
+                .map_err(|error| format!("context {context:?}: {error}"))?;
             Ok::<_, String>((client, namespace))
         })?;
         Ok(Self { runtime, client, namespace })

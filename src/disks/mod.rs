@@ -6,7 +6,7 @@
 mod aside;
 mod change;
 mod prepare;
-pub(crate) mod read;
+pub mod read;
 mod restore;
 
 use std::io;
@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::Task;
 
 /// Runs a task, and adds what the administrator should know to `lines`. Every check comes before the first change.
-pub(crate) fn run(task: &Task, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
+pub fn run(task: &Task, now: Timestamp, lines: &mut Vec<String>) -> io::Result<()> {
     match task {
         Task::Nothing => Ok(()),
         Task::Prepare { node, steps } => {

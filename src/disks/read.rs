@@ -9,10 +9,11 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
 /// Garage's record of its data directories, in the metadata directory. It contains the text of the marker in each of them.
-pub(crate) const DATA_LAYOUT: &str = "data_layout";
-pub(crate) const DATA_MARKER: &str = "garage-marker";
+pub const DATA_LAYOUT: &str = "data_layout";
+/// The file that marks a data directory.
+pub const DATA_MARKER: &str = "garage-marker";
 /// Those records from before each replacement of a data disk, one after the other.
-pub(crate) const REPLACED_DATA_LAYOUT: &str = "data_layout.replaced";
+pub const REPLACED_DATA_LAYOUT: &str = "data_layout.replaced";
 
 /// The database of each engine.
 const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];
@@ -20,12 +21,12 @@ const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];
 const LOCKED: [&str; 3] = ["db.lmdb/lock.mdb", "db.sqlite", "db.sqlite-shm"];
 
 /// An error with its path.
-pub(crate) fn at(path: &Path, error: &dyn std::fmt::Display) -> io::Error {
+pub fn at(path: &Path, error: &dyn std::fmt::Display) -> io::Error {
     io::Error::other(format!("{}: {error}", path.display()))
 }
 
 /// `None` if the file does not exist. Any other error gets its path.
-pub(crate) fn if_present<T>(path: &Path, result: io::Result<T>) -> io::Result<Option<T>> {
+pub fn if_present<T>(path: &Path, result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -34,15 +35,12 @@ pub(crate) fn if_present<T>(path: &Path, result: io::Result<T>) -> io::Result<Op
 }
 
 /// Whether the test holds for an item. It stops at the first error.
-pub(crate) fn any<T>(
-    items: impl IntoIterator<Item = T>,
-    test: impl Fn(T) -> io::Result<bool>,
-) -> io::Result<bool> {
+pub fn any<T>(items: impl IntoIterator<Item = T>, test: impl Fn(T) -> io::Result<bool>) -> io::Result<bool> {
     items.into_iter().map(test).find(|result| !matches!(result, Ok(false))).unwrap_or(Ok(false))
 }
 
 /// The identity is the public half of the key, which ends with it. Garage only writes the `.pub` file, but every user may read that.
-pub(crate) fn identity(metadata: &Path) -> io::Result<Option<NodeId>> {
+pub fn identity(metadata: &Path) -> io::Result<Option<NodeId>> {
     let mut path = metadata.join("node_key");
     let mut key = fs::read(&path);
     if key.as_ref().is_err_and(|error| {
@@ -72,7 +70,7 @@ fn is_locked(path: &Path) -> io::Result<bool> {
 }
 
 /// Garage keeps each block below two levels of directories whose names are two hexadecimal digits. The search ends at the first block.
-pub(crate) fn has_blocks(directory: &Path) -> io::Result<bool> {
+pub fn has_blocks(directory: &Path) -> io::Result<bool> {
     has_blocks_below(directory, 2)
 }
 
@@ -92,16 +90,16 @@ fn has_blocks_below(directory: &Path, levels: u8) -> io::Result<bool> {
 }
 
 /// Whether a directory has this entry.
-pub(crate) fn has(directory: &Path, name: &str) -> io::Result<bool> {
+pub fn has(directory: &Path, name: &str) -> io::Result<bool> {
     directory.join(name).try_exists().map_err(|error| at(directory, &error))
 }
 
 /// Whether a metadata directory has the database of any engine.
-pub(crate) fn has_database(metadata: &Path) -> io::Result<bool> {
+pub fn has_database(metadata: &Path) -> io::Result<bool> {
     any(DATABASES, |name| has(metadata, name))
 }
 
 /// Whether a process has that database open, also in another container.
-pub(crate) fn is_open(metadata: &Path) -> io::Result<bool> {
+pub fn is_open(metadata: &Path) -> io::Result<bool> {
     any(LOCKED, |name| is_locked(&metadata.join(name)))
 }

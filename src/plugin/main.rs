@@ -8,9 +8,6 @@ mod backend;
 mod cli;
 mod cluster;
 mod diagnose;
-#[cfg(test)]
-#[path = "../disks/mod.rs"]
-mod disks;
 mod estimate;
 mod explain;
 #[cfg(test)]
@@ -25,8 +22,6 @@ mod operands;
 mod operations;
 mod operator;
 mod overview;
-#[path = "../proxy.rs"]
-mod proxy;
 mod refill;
 mod report;
 mod request;

@@ -28,7 +28,7 @@ pub(crate) use self::inventory::Resource;
 use crate::cli::Target;
 use crate::operator::LeaseName;
 use crate::request::{self, Mode, Plan};
-use crate::{Failure, print, proxy};
+use crate::{Failure, print};
 use holdfast_reconciler::site_requests::machines::{Machines, node_of};
 use holdfast_terminal::code;
 
@@ -80,7 +80,7 @@ impl Cluster {
             .flatten()
             .find(|namespace| !namespace.is_empty())
             .unwrap_or_else(|| "default".to_owned());
-        let client = proxy::client(config).map_err(|error| {
+        let client = garage_holdfast::proxy::client(config).map_err(|error| {
             Failure::error(format!("the Kubernetes client could not be created: {error}"))
         })?;
         Ok(Self(site_requests::Api::new(client, namespace, HAND_FIELD_MANAGER)))

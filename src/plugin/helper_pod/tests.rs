@@ -35,7 +35,7 @@ impl Program {
     pub(crate) fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
         let (is_done, console) = if self == Self::Own {
             let mut lines = Vec::new();
-            let result = crate::disks::run(task, Timestamp::now(), &mut lines);
+            let result = garage_holdfast::disks::run(task, Timestamp::now(), &mut lines);
             lines.extend(result.as_ref().err().map(ToString::to_string));
             (result.is_ok(), lines.join("\n"))
         } else {

@@ -1,0 +1,4 @@
+//! What `garage-holdfast` and `kubectl-holdfast` share.
+
+pub mod disks;
+pub mod proxy;
