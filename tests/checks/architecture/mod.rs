@@ -4,6 +4,7 @@
 mod backends;
 mod imports;
 mod layers;
+mod messages;
 mod sleeps;
 mod targets;
 
