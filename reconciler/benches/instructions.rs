@@ -11,7 +11,7 @@ use std::hint::black_box;
 
 use common::object;
 use holdfast_crds::resources::convert::{Version, convert_value, review};
-use holdfast_crds::validate::{Fact, Kind, Lookup, Member, Operation, Request, validate};
+use holdfast_crds::validate::{Fact, Kind, Lookup, Operation, Request, StoredMember, validate};
 use serde_json::{Value, json};
 
 /// Runs a path so many times.
@@ -46,11 +46,11 @@ fn conversion_up(times: u32) {
 
 /// A hold is set and allowed.
 fn admission(times: u32) {
-    let member = |node: &str| Member {
+    let member = |node: &str| StoredMember {
         pool: "fast".to_owned(),
         kubernetes_node: node.to_owned(),
         node_id: Some("0f".repeat(32)),
-        ..Member::default()
+        ..StoredMember::default()
     };
     let lookup =
         Lookup { members: Fact::Known(["kn-1", "kn-2", "kn-3"].map(member).to_vec()), ..Lookup::default() };

@@ -7,7 +7,7 @@ use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Needs};
 use holdfast_crds::lint::Live;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
-use holdfast_crds::validate::{Fact, Member};
+use holdfast_crds::validate::{Fact, StoredMember};
 use kube::api::{GetParams, ListParams};
 use kube::config::KubeConfigOptions;
 use kube::core::Request;
@@ -100,7 +100,7 @@ impl Live for Cluster {
         }
     }
 
-    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {
+    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>> {
         let api: Api<GarageNode> = Api::namespaced(self.client.clone(), namespace);
         match self.read(async { api.list(&ListParams::default()).await }) {
             Fact::Known(list) => {

@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, FutureExt};
 use holdfast_crds::buckets::{Catalog, Needs};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use holdfast_crds::resources::node::GarageNode;
-use holdfast_crds::validate::{ClusterView, Fact, Member, Parent, StoredSite};
+use holdfast_crds::validate::{ClusterView, Fact, Parent, StoredMember, StoredSite};
 use tokio::time::Instant;
 
 use crate::buckets::{Lists, read_with};
@@ -20,7 +20,7 @@ use crate::log_limit::LogLimiter;
 /// The server's source of facts. An unavailable fact is [`Fact::Unknown`], and the rule then refuses the request.
 pub trait Lookups: Send + Sync + 'static {
     /// The storage members of a GarageCluster. Answers at once.
-    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>>;
+    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>>;
 
     /// The GarageCluster as the API server has it now; `None` when there is none. Ends within a deadline of its own.
     fn parent<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>>;
@@ -51,7 +51,7 @@ pub trait Lookups: Send + Sync + 'static {
 pub struct NoLookups;
 
 impl Lookups for NoLookups {
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
         Fact::default()
     }
 
@@ -234,7 +234,7 @@ impl Lookups for KubeLookups {
         self.read_site(namespace, name).boxed()
     }
 
-    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {
+    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>> {
         if let Some(why) = self.unwatched(namespace) {
             return Fact::Unknown(why);
         }
@@ -268,9 +268,9 @@ impl Lookups for KubeLookups {
 }
 
 /// The member that a GarageNode is; `None` if it is not a storage member of that cluster.
-pub fn member(node: &GarageNode, namespace: &str, cluster: &str) -> Option<Member> {
+pub fn member(node: &GarageNode, namespace: &str, cluster: &str) -> Option<StoredMember> {
     let is_ours = node.metadata.namespace.as_deref() == Some(namespace) && node.belongs_to(cluster);
-    is_ours.then(|| Member::of(node))?
+    is_ours.then(|| StoredMember::of(node))?
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use futures::FutureExt as _;
     use futures::future::BoxFuture;
-    use holdfast_crds::validate::{Member, Parent, StoredSite};
+    use holdfast_crds::validate::{Parent, StoredMember, StoredSite};
     use serde_json::json;
 
     use super::*;
@@ -62,7 +62,7 @@ mod tests {
     struct East;
 
     impl Lookups for East {
-        fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+        fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
             Fact::default()
         }
 

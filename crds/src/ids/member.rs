@@ -52,7 +52,7 @@ impl MemberName {
         }
     }
 
-    /// The two strings with which the inputs of admission name a member, as in [`crate::validate::Member`].
+    /// The two strings with which the inputs of admission name a member, as in [`crate::validate::StoredMember`].
     pub(crate) fn key(&self) -> (&str, &str) {
         match self {
             Self::Claims { garage_node } => ("", garage_node.as_str()),

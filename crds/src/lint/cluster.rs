@@ -18,8 +18,8 @@ use crate::resources::spec::PodFields;
 use crate::text::manifest::{Node, Position, has_placeholder};
 use crate::text::version;
 use crate::validate::{
-    About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
-    Subject as AdmissionSubject, findings, stored_requests,
+    About, Change, ClusterView, Fact, Findings, Kind, Lookup, Operation, Refused, Request, Rule,
+    StoredMember, Subject as AdmissionSubject, findings, stored_requests,
 };
 
 const RESERVED: [&str; 4] =
@@ -251,11 +251,11 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
     let hold = view.annotations.hold.as_deref().and_then(|v| v.parse::<HoldRequest>().ok());
     let acknowledged =
         view.annotations.acknowledge.as_deref().and_then(|v| v.parse::<Acknowledgement>().ok());
-    let member = |member_name: &crate::ids::MemberName, id: Option<String>| Member {
+    let member = |member_name: &crate::ids::MemberName, id: Option<String>| StoredMember {
         pool: member_name.key().0.to_owned(),
         kubernetes_node: member_name.key().1.to_owned(),
         node_id: id,
-        ..Member::default()
+        ..StoredMember::default()
     };
     let members = request
         .iter()

@@ -266,7 +266,7 @@ impl Live for Granting {
     fn node(&self, _: &str, _: &str) -> Fact<Option<String>> {
         Fact::Known(None)
     }
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
         Fact::Unknown("the cluster does not permit reading it".into())
     }
     fn stored(&self, kind: &str, _: &str, _: &str) -> Fact<Option<String>> {

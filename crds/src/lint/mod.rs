@@ -33,7 +33,7 @@ pub use report::{Finding, Outcome, Report, Severity};
 pub use source::{Origin, Source};
 
 use crate::buckets::{Catalog, Needs};
-use crate::validate::{Fact, Member};
+use crate::validate::{Fact, StoredMember};
 use subject::Subject;
 
 /// State of a cluster that rules ask for. Every answer may be [`Fact::Unknown`].
@@ -43,7 +43,7 @@ pub trait Live {
     /// JSON of the stored GarageNode; `None` if there is none.
     fn node(&self, namespace: &str, name: &str) -> Fact<Option<String>>;
     /// Pool members of a GarageCluster.
-    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>>;
+    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>>;
     /// JSON of the stored GarageBucket or GarageKey; `None` if there is none.
     fn stored(&self, _kind: &str, _namespace: &str, _name: &str) -> Fact<Option<String>> {
         Fact::default()
@@ -69,7 +69,7 @@ impl Live for Offline {
     fn node(&self, _: &str, _: &str) -> Fact<Option<String>> {
         Fact::default()
     }
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
         Fact::default()
     }
 }

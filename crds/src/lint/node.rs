@@ -6,7 +6,7 @@ use super::subject::Parsed;
 use crate::names::annotation::node::RECOVERY_PIN;
 use crate::resources::convert::Version;
 use crate::validate::{
-    About, Change, Fact, Findings, Kind, Lookup, Member, NodeView, Operation, Parent, Request,
+    About, Change, Fact, Findings, Kind, Lookup, NodeView, Operation, Parent, Request, StoredMember,
     Subject as AdmissionSubject, findings,
 };
 
@@ -20,7 +20,7 @@ pub(super) fn check_object(subject: &mut Subject<'_>) {
         }
     };
     if view.on_claims || view.pool_backed {
-        subject.parsed = Parsed::Member(Member::from(&view));
+        subject.parsed = Parsed::Member(StoredMember::from(&view));
     }
     let at = subject.annotation_at(RECOVERY_PIN);
     match subject.live().node(subject.namespace(), subject.name()) {

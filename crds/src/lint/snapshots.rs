@@ -6,7 +6,7 @@ use super::kustomize::Role;
 use super::{Severity, Subject};
 use crate::reports::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, SnapshotState, refusal};
 use crate::text::manifest::has_placeholder;
-use crate::validate::{ClusterView, Fact, Member};
+use crate::validate::{ClusterView, Fact, StoredMember};
 
 const RULE: &str = "snapshots";
 const PATH: [&str; 3] = ["spec", "storage", "metadataAutoSnapshotInterval"];
@@ -59,7 +59,7 @@ fn without_interval(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &
 fn takes_none(subject: &Subject<'_>, stored: &str) -> bool {
     let stored: Value = serde_json::from_str(stored).unwrap_or_default();
     let is_unset = |storage: &Value| storage[PATH[2]].is_null();
-    let lacks = |it: &Member| {
+    let lacks = |it: &StoredMember| {
         it.snapshots == Some(SnapshotState::Disabled) && it.storage.as_ref().is_none_or(is_unset)
     };
     is_unset(&stored["spec"]["storage"])
@@ -82,8 +82,8 @@ mod tests {
         fn node(&self, _: &str, _: &str) -> Fact<Option<String>> {
             Fact::Known(None)
         }
-        fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
-            Fact::Known(vec![Member { snapshots: self.1, ..Member::default() }])
+        fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
+            Fact::Known(vec![StoredMember { snapshots: self.1, ..StoredMember::default() }])
         }
     }
 

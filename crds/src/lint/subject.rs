@@ -12,7 +12,7 @@ use super::{Live, Offline, Outcome, Severity, Source, Unchecked, nulls};
 use crate::buckets::Object;
 use crate::names::GROUP;
 use crate::text::manifest::{Data, Node, Position, has_placeholder};
-use crate::validate::{Fact, Member, Refusal, Rule};
+use crate::validate::{Fact, Refusal, Rule, StoredMember};
 
 /// The object being linted.
 pub(super) struct Subject<'s> {
@@ -34,7 +34,7 @@ pub(super) enum Parsed {
     Nothing,
     Cluster(Site),
     /// A GarageNode that is a storage member.
-    Member(Member),
+    Member(StoredMember),
     /// A bucket, key or grant.
     Access(Object),
 }
@@ -91,7 +91,7 @@ impl<'s> Subject<'s> {
     }
 
     /// The members of a cluster in this object's namespace.
-    pub(super) fn members(&mut self, cluster: &str) -> Fact<Vec<Member>> {
+    pub(super) fn members(&mut self, cluster: &str) -> Fact<Vec<StoredMember>> {
         let members = self.live().members(self.namespace(), cluster);
         if let Fact::Unknown(why) = &members {
             self.read_failure = Some(why.clone());

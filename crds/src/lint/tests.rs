@@ -71,7 +71,7 @@ fn text_output_is_what_editors_read_and_json_says_the_same() {
 struct Stored {
     cluster: Option<String>,
     node: Option<String>,
-    members: Vec<Member>,
+    members: Vec<StoredMember>,
 }
 
 impl Live for Stored {
@@ -81,7 +81,7 @@ impl Live for Stored {
     fn node(&self, _: &str, _: &str) -> Fact<Option<String>> {
         Fact::Known(self.node.clone())
     }
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
         Fact::Known(self.members.clone())
     }
 }
@@ -95,11 +95,11 @@ fn with_a_cluster_the_verdict_is_the_webhooks() {
     };
     let hold = "    garage.rajsingh.info/node-local-out-of-service: fast/kn-1\n";
     let json = |yaml: &str| Some(read(yaml).1.pop().unwrap().content.unwrap().to_value().to_string());
-    let member = |node: &str| Member {
+    let member = |node: &str| StoredMember {
         pool: "fast".into(),
         kubernetes_node: node.into(),
         node_id: Some("0f".repeat(32)),
-        ..Member::default()
+        ..StoredMember::default()
     };
     let mut live = Stored { cluster: json(&cluster("")), node: None, members: vec![member("kn-1")] };
     let report = lint("f", &cluster(hold), &live);
@@ -125,7 +125,8 @@ fn a_finding_about_a_spec_field_is_at_that_field() {
         )
     };
     let stored = read(&cluster("garage:v2.5.0", 3)).1.pop().unwrap().content.unwrap().to_value().to_string();
-    let member = Member { pool: "fast".into(), node_id: Some("0f".repeat(32)), ..Member::default() };
+    let member =
+        StoredMember { pool: "fast".into(), node_id: Some("0f".repeat(32)), ..StoredMember::default() };
     let live = Stored { cluster: Some(stored), node: None, members: vec![member] };
     let found = |text: String| -> Vec<String> {
         lint("f", &text, &live).findings.iter().map(|f| format!("{} {}", f.at, f.rule)).collect()
@@ -189,7 +190,7 @@ impl Live for SingleNamespace {
         assert!(!namespace.is_empty(), "asked for in no namespace");
         if namespace == self.namespace { self.stored.node(namespace, name) } else { Fact::Known(None) }
     }
-    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {
+    fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>> {
         assert!(!namespace.is_empty(), "asked for in no namespace");
         if namespace == self.namespace {
             self.stored.members(namespace, cluster)

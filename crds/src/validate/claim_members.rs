@@ -4,15 +4,15 @@ use super::about::{Refused, declared};
 use super::edit::Edit;
 use super::form::Form;
 use super::view::ClusterView;
-use super::{Fact, Lookup, Member, Rule};
+use super::{Fact, Lookup, Rule, StoredMember};
 use crate::ids::{MemberName, Quoted};
 
 /// The members on claims among these.
-pub(super) fn on_claims(members: &[Member]) -> impl Iterator<Item = &Member> {
+pub(super) fn on_claims(members: &[StoredMember]) -> impl Iterator<Item = &StoredMember> {
     members.iter().filter(|member| member.pool.is_empty())
 }
 
-fn find<'m>(members: &'m [Member], name: &str) -> Option<&'m Member> {
+fn find<'m>(members: &'m [StoredMember], name: &str) -> Option<&'m StoredMember> {
     on_claims(members).find(|member| member.kubernetes_node == name)
 }
 
@@ -40,7 +40,7 @@ pub(super) fn form_fits(
 }
 
 /// V4.
-pub(super) fn known<'l>(edit: Edit<'_>, name: &str, lookup: &'l Lookup) -> Result<&'l Member, Refused> {
+pub(super) fn known<'l>(edit: Edit<'_>, name: &str, lookup: &'l Lookup) -> Result<&'l StoredMember, Refused> {
     let members = match &lookup.members {
         Fact::Known(members) => members,
         Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),

@@ -4,7 +4,7 @@ use super::about::{Refused, declared};
 use super::edit::Edit;
 use super::form::Form;
 use super::view::ClusterView;
-use super::{Fact, Lookup, Member, Rule, claim_members};
+use super::{Fact, Lookup, Rule, StoredMember, claim_members};
 use crate::ids::{MemberName, Quoted};
 use crate::names::annotation::cluster::REPLACE_DISK_REQUEST;
 use crate::operations::requests::ReplaceRequest;
@@ -58,7 +58,7 @@ pub(super) fn known_member<'l>(
     edit: Edit<'_>,
     member: &MemberName,
     lookup: &'l Lookup,
-) -> Result<&'l Member, Refused> {
+) -> Result<&'l StoredMember, Refused> {
     let (pool, node) = match member {
         MemberName::Pool { pool, node } => (pool.as_str(), node.as_str()),
         MemberName::Claims { garage_node } => {
@@ -119,7 +119,7 @@ pub(super) fn may_be_deleted_member(
     let (pool, node) = request.pair.key();
     let old = request.old_node_id.to_string();
     let has_it =
-        |m: &Member| [&m.node_id, &m.pin].into_iter().flatten().any(|id| id.eq_ignore_ascii_case(&old));
+        |m: &StoredMember| [&m.node_id, &m.pin].into_iter().flatten().any(|id| id.eq_ignore_ascii_case(&old));
     let mut in_pool = members.iter().filter(|m| m.pool == pool).peekable();
     new.pools.iter().any(|declared| declared == pool)
         && in_pool.peek().is_some()
@@ -130,7 +130,7 @@ pub(super) fn may_be_deleted_member(
 /// V5: `status.nodeId`, and the pin where set.
 pub(super) fn exact_identity(
     request: &ReplaceRequest,
-    member: &Member,
+    member: &StoredMember,
     edit: Edit<'_>,
 ) -> Result<(), Refused> {
     let asked = request.old_node_id;

@@ -440,7 +440,7 @@ impl<T> Default for Fact<T> {
 
 /// The GarageNode of a storage member. Its first two fields are the member's name, as in [`MemberName`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Member {
+pub struct StoredMember {
     /// `spec.nodeLocalPoolName`; empty for a member on claims.
     pub pool: String,
     /// `spec.kubernetesNodeName`; for a member on claims, the name of the GarageNode.
@@ -457,7 +457,7 @@ pub struct Member {
     pub snapshots: Option<crate::reports::snapshots::SnapshotState>,
 }
 
-impl Member {
+impl StoredMember {
     /// The member that a GarageNode describes; `None` for a gateway or an external node.
     pub fn of(node: &GarageNode) -> Option<Self> {
         let member: MemberName = node.member()?;
@@ -474,7 +474,7 @@ impl Member {
     }
 }
 
-impl From<&NodeView<'_>> for Member {
+impl From<&NodeView<'_>> for StoredMember {
     fn from(node: &NodeView<'_>) -> Self {
         let text = |t: &Option<Cow<'_, str>>| t.as_deref().filter(|t| !t.is_empty()).map(str::to_owned);
         Self {
@@ -511,7 +511,7 @@ impl From<&ClusterView<'_>> for Parent {
 #[derive(Debug, Clone, Default)]
 pub struct Lookup {
     /// The cluster's storage members (V4, V5, V14); a cache will do.
-    pub members: Fact<Vec<Member>>,
+    pub members: Fact<Vec<StoredMember>>,
     /// The GarageNode's parent as the API server has it at this moment (V10, V11); `None`: there is none.
     pub parent: Fact<Option<Parent>>,
     /// Another operator runs the members, so its rules for volumes apply in place of V25 to V28.

@@ -21,11 +21,11 @@ fn cluster(annotations: &Value, status: &Value) -> String {
 }
 
 fn members() -> Lookup {
-    let member = |i: u8| Member {
+    let member = |i: u8| StoredMember {
         pool: "fast".into(),
         kubernetes_node: format!("kn-{i}"),
         node_id: Some(format!("{i}{i}").repeat(32)),
-        ..Member::default()
+        ..StoredMember::default()
     };
     Lookup { members: Fact::Known((1..=3).map(member).collect()), ..Lookup::default() }
 }

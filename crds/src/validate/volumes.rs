@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::about::{About, Findings, Refused, Warning};
 use super::group::{group_size, group_texts, group_volumes};
 use super::view::{ClusterView, NodeView};
-use super::{Change, Fact, Lookup, Member, Rule, rebuild};
+use super::{Change, Fact, Lookup, Rule, StoredMember, rebuild};
 use crate::ids::Quoted;
 use crate::operations::remedies::{Remedies, Remedy};
 use crate::operations::replace_disk::successor::is_successor_name;
@@ -23,7 +23,7 @@ pub(super) fn needs_members(old: &ClusterView<'_>, new: &ClusterView<'_>) -> boo
     is_lowered(old, new) || group_texts(new).is_some_and(|texts| group_texts(old) != Some(texts))
 }
 
-fn members(about: About, rule: Rule, lookup: &Lookup) -> Result<&[Member], Refused> {
+fn members(about: About, rule: Rule, lookup: &Lookup) -> Result<&[StoredMember], Refused> {
     match &lookup.members {
         Fact::Known(members) => Ok(members),
         Fact::Unknown(why) => Err(about.undecided(rule, why)),
@@ -31,7 +31,7 @@ fn members(about: About, rule: Rule, lookup: &Lookup) -> Result<&[Member], Refus
 }
 
 /// The members of the default group that have an identity, and so may have data, with their ordinals.
-fn group_members<'m>(cluster: &ClusterView<'_>, members: &'m [Member]) -> Vec<(i64, &'m Member)> {
+fn group_members<'m>(cluster: &ClusterView<'_>, members: &'m [StoredMember]) -> Vec<(i64, &'m StoredMember)> {
     let with_data = super::claim_members::on_claims(members).filter(|member| member.node_id.is_some());
     let numbered = with_data.filter_map(|member| {
         let name = &member.kubernetes_node;
@@ -228,7 +228,7 @@ fn own_claims(
     let stored = before.map_or_default(|before| names(before, &new.name));
     let existing = after.all().filter(|volume| matches!(volume.claim, Claim::Existing(_)));
     for claim in existing.map(|volume| volume.claim_name(&new.name)).filter(|claim| !stored.contains(claim)) {
-        let uses_it = |other: &&Member| {
+        let uses_it = |other: &&StoredMember| {
             let volumes = Volumes::of_node(other.storage.as_ref());
             other.kubernetes_node != new.name
                 && volumes.is_ok_and(|it| names(&it, &other.kubernetes_node).contains(&claim))

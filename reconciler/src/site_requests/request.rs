@@ -358,7 +358,7 @@ pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<
         Some(&new),
     )
     .map_err(|e| unreadable(e.to_string()))?;
-    let members = site.members().filter_map(validate::Member::of).collect();
+    let members = site.members().filter_map(validate::StoredMember::of).collect();
     let verdict =
         validate::validate(&request, &Lookup { members: Fact::Known(members), ..Lookup::default() });
     if let Some(refusal) = verdict.refusal {

@@ -2,7 +2,8 @@
 
 use holdfast_crds::resources::convert::{self, Version};
 use holdfast_crds::validate::{
-    self, ClusterView, Fact, Kind, Lookup, Member, NodeView, Operation, Parent, Request, StoredSite, Verdict,
+    self, ClusterView, Fact, Kind, Lookup, NodeView, Operation, Parent, Request, StoredMember, StoredSite,
+    Verdict,
 };
 use serde_json::json;
 
@@ -11,8 +12,9 @@ use super::admission_cases::{Act, Case};
 fn lookup(case: &Case) -> Lookup {
     let mut lookup = Lookup::default();
     if !case.unknown.iter().any(|u| u == "members") {
-        let member =
-            |node: &serde_json::Value| Member::from(&NodeView::from_json("node", &node.to_string()).unwrap());
+        let member = |node: &serde_json::Value| {
+            StoredMember::from(&NodeView::from_json("node", &node.to_string()).unwrap())
+        };
         lookup.members = Fact::Known(case.garage_nodes().unwrap().iter().map(member).collect());
     }
     if !case.unknown.iter().any(|u| u == "parent") {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use holdfast_crds::validate::{Fact, Member, Parent};
+use holdfast_crds::validate::{Fact, Parent, StoredMember};
 use holdfast_webhook::{CertSlot, Config, Lookups, Readiness, Server};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -37,13 +37,13 @@ pub(crate) const CONVERT: &str = holdfast_webhook::CONVERT_PATH;
 /// Facts that a test sets.
 #[derive(Default)]
 pub(crate) struct Facts {
-    pub members: Mutex<Fact<Vec<Member>>>,
+    pub members: Mutex<Fact<Vec<StoredMember>>>,
     pub parent: Mutex<Fact<Option<Parent>>>,
     pub live_reads: std::sync::atomic::AtomicUsize,
 }
 
 impl Lookups for Facts {
-    fn members(&self, _: &str, _: &str) -> Fact<Vec<Member>> {
+    fn members(&self, _: &str, _: &str) -> Fact<Vec<StoredMember>> {
         self.members.lock().unwrap().clone()
     }
     fn parent<'a>(&'a self, _: &'a str, _: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>> {
@@ -273,16 +273,16 @@ pub(crate) fn review(operation: &str, kind: &str, version: &str, old: &Value, ne
 
 pub(crate) const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 
-pub(crate) fn members() -> Fact<Vec<Member>> {
+pub(crate) fn members() -> Fact<Vec<StoredMember>> {
     let id = "0f".repeat(32);
     Fact::Known(
         (1..=3)
-            .map(|i| Member {
+            .map(|i| StoredMember {
                 pool: "fast".into(),
                 kubernetes_node: format!("kn-{i}"),
                 node_id: Some(id.clone()),
                 pin: Some(id.clone()),
-                ..Member::default()
+                ..StoredMember::default()
             })
             .collect(),
     )

@@ -6,7 +6,7 @@ use crate::names::annotation::cluster::{
     ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REBUILD, REBUILD_PAUSED, REPLACE_IDENTITY,
 };
 use crate::validate::{
-    self, Fact, Kind, Lookup, Member, Operation, Request, Rule, StoredSite, Verdict, Version,
+    self, Fact, Kind, Lookup, Operation, Request, Rule, StoredMember, StoredSite, Verdict, Version,
 };
 
 const GIB: u64 = 1 << 30;
@@ -77,7 +77,7 @@ impl Site {
         let nodes: Vec<crate::resources::node::GarageNode> =
             serde_json::from_value(json!(self.nodes)).unwrap();
         let mut lookup = Lookup {
-            members: Fact::Known(nodes.iter().filter_map(Member::of).collect()),
+            members: Fact::Known(nodes.iter().filter_map(StoredMember::of).collect()),
             ..Lookup::default()
         };
         if validate::needs_site(&request).is_some() {

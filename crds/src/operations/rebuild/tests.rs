@@ -4,7 +4,9 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::resources::convert::Version;
-use crate::validate::{self, Fact, Kind, Lookup, Member, Operation, Request, Rule, StoredSite, Verdict};
+use crate::validate::{
+    self, Fact, Kind, Lookup, Operation, Request, Rule, StoredMember, StoredSite, Verdict,
+};
 
 fn merged(mut base: Value, patch: &Value) -> Value {
     let Value::Object(fields) = patch else { return patch.clone() };
@@ -98,7 +100,7 @@ impl Site {
             Request::from_json(kind, Operation::Update, version, "", Some(&old), Some(&new)).unwrap();
         let site = self.stored();
         let mut lookup = Lookup {
-            members: Fact::Known(site.nodes.iter().filter_map(Member::of).collect()),
+            members: Fact::Known(site.nodes.iter().filter_map(StoredMember::of).collect()),
             parent: Fact::Known(None),
             ..Lookup::default()
         };

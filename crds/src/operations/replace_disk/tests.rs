@@ -7,7 +7,7 @@ use super::*;
 use crate::names::annotation::cluster as key;
 use crate::reports::status::Time;
 use crate::resources::v1beta2::GarageCluster;
-use crate::validate::{self, Fact, Kind, Lookup, Member, Operation, Verdict, Version};
+use crate::validate::{self, Fact, Kind, Lookup, Operation, StoredMember, Verdict, Version};
 
 fn identity() -> String {
     "0a".repeat(32)
@@ -122,7 +122,11 @@ fn admit(open: Option<Step>, value: Option<&str>) -> Verdict {
         Some(&old),
         Some(&new),
     );
-    let member = Member { kubernetes_node: "n2".to_owned(), node_id: Some(identity()), ..Member::default() };
+    let member = StoredMember {
+        kubernetes_node: "n2".to_owned(),
+        node_id: Some(identity()),
+        ..StoredMember::default()
+    };
     validate::validate(&update.unwrap(), &Lookup { members: Fact::Known(vec![member]), ..Lookup::default() })
 }
 

@@ -224,7 +224,9 @@ pub(super) fn allowed(input: &Input<'_>) -> Check {
     let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
     let members = match &input.observation.kubernetes.garage_nodes {
         None => Fact::Unknown(UNREAD_GARAGE_NODES.into()),
-        Some(nodes) => Fact::Known(nodes.values().filter_map(|node| validate::Member::of(node)).collect()),
+        Some(nodes) => {
+            Fact::Known(nodes.values().filter_map(|node| validate::StoredMember::of(node)).collect())
+        }
     };
     let lookup = Lookup { members, ..Lookup::default() };
     let verdict = validate::validate(&validate::stored_requests(&view), &lookup);
