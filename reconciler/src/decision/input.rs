@@ -48,9 +48,6 @@ pub(crate) struct Input<'a> {
     pub(crate) disk: DiskMemory,
     pub(crate) entropy: [u8; 32],
     pub(crate) now: Timestamp,
-    /// Stands in for the proof in a simulated Garage that has no blocks.
-    #[cfg(test)]
-    pub(crate) assumed_proof: Option<proof::ProofDecision>,
 }
 
 impl<'a> Input<'a> {

@@ -38,10 +38,6 @@ pub(super) fn site(input: &Input<'_>) -> Site {
 }
 
 pub(super) fn redundancy(input: &Input<'_>, site: &Site, record: Option<&mut Record>) -> ProofDecision {
-    #[cfg(test)]
-    if let Some(assumed) = &input.assumed_proof {
-        return assumed.clone();
-    }
     let (cluster, now) = (input.cluster(), input.time());
     let due =
         content::due(content_token(cluster), cluster.content_proof(), now).filter(|_| site.storage_tier);

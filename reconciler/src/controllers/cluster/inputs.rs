@@ -93,8 +93,6 @@ impl Reads {
             disk: memory.replace_disk.clone(),
             entropy: rand::random(),
             now,
-            #[cfg(test)]
-            assumed_proof: None,
         }
     }
 }

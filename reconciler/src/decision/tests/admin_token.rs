@@ -4,7 +4,6 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::patch;
-use super::single::scene;
 use crate::act::Kind;
 use crate::testing::sim::pools::{World, now};
 
@@ -22,10 +21,10 @@ fn a_new_site_gets_a_token_whenever_the_operator_is_killed(
 ) {
     let mut world = without_a_reference(new(&NODES));
     // The first status is stored, and none of its actions is performed.
-    world.decide_and_store(&scene(&world));
+    world.decide_and_store(&world.scene());
     world.settle_crashing(|_| 0);
     assert!(world.plan().condition.unwrap().is_true());
-    assert!(!world.decide(&scene(&world)).status.conditions.contains_key("UnsupportedFields"));
+    assert!(!world.decide(&world.scene()).status.conditions.contains_key("UnsupportedFields"));
     world.remove(Kind::Secret, GENERATED);
     world.settle();
     assert_ne!(world.get(Kind::Secret, GENERATED).unwrap()["immutable"], true);
@@ -42,7 +41,7 @@ fn an_upgrade_does_not_start_a_site_that_had_no_token(#[case] kind: &str, #[case
     let stored = json!({"type": kind, "status": "False", "reason": "Any", "message": message, "observedGeneration": 1, "lastTransitionTime": now()});
     patch(&mut world, &json!({"status": {"conditions": [stored]}}));
     for _ in 0..6 {
-        world.reconcile(&scene(&world));
+        world.reconcile(&world.scene());
     }
     assert!(world.get(Kind::Secret, GENERATED).is_none() && world.of(Kind::StatefulSet).is_empty());
     patch(&mut world, &json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "info"}}}));

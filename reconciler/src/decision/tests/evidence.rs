@@ -5,7 +5,7 @@ use holdfast_crds::reports::status::Time;
 use serde_json::{Value, json};
 
 use super::patch;
-use super::single::{caught_up, scene};
+use super::single::caught_up;
 use crate::decision::evidence::{notice, signals, stored};
 use crate::operations::proof_input::for_proof;
 use crate::testing::sim::pools::{World, id, now};
@@ -13,9 +13,9 @@ use crate::testing::sim::pools::{World, id, now};
 fn rollout_after(world: &mut World, generation: i64, spec: &Value) -> &'static str {
     patch(world, &json!({"metadata": {"generation": generation}, "spec": spec}));
     for _ in 0..3 {
-        world.reconcile(&scene(world));
+        world.reconcile(&world.scene());
     }
-    world.decide(&scene(world)).published(StorageRolloutReady).reason
+    world.decide(&world.scene()).published(StorageRolloutReady).reason
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn the_notice_of_a_restart_is_short_only_after_a_long_time_without_permission() 
         let condition = json!({"type": "DisruptionAllowed", "status": status, "reason": "Any", "message": "", "lastTransitionTime": since});
         let status = json!({"conditions": [condition], "catchUp": {"history": {}, "withheldSince": since}});
         patch(&mut world, &json!({"spec": {"catchUp": mode}, "status": status}));
-        let scene = scene(&world);
+        let scene = world.scene();
         assert_eq!(notice(&scene.input(), stored(&scene.input()).and_then(|it| it.withheld_since)), expected);
     }
 }
@@ -85,7 +85,7 @@ fn the_signals_come_from_the_processes_that_run() {
         &mut world,
         &json!({"spec": {"network": {"rpcTimeout": "1h"}}, "status": {"redundancy": counts("one", 100, 100)}}),
     );
-    let scene = scene(&world);
+    let scene = world.scene();
     // In the last case, clients have deleted objects since the counts were recorded.
     for (process, rows, files, is_older) in
         [("two", 99, 100, true), ("two", 100, 100, false), ("one", 99, 100, false), ("two", 90, 90, false)]
@@ -104,7 +104,7 @@ fn evidence_is_the_default_and_the_timers_can_be_chosen() {
     for (value, has_evidence) in [(Value::Null, true), (json!("Evidence"), true), (json!("Timers"), false)] {
         let mut world = caught_up();
         patch(&mut world, &json!({"spec": {"catchUp": value}}));
-        assert_eq!(stored(&scene(&world).input()).is_some(), has_evidence, "{value}");
+        assert_eq!(stored(&world.scene().input()).is_some(), has_evidence, "{value}");
     }
 }
 
@@ -114,8 +114,8 @@ fn an_upgrade_that_makes_evidence_the_default_launches_nothing() {
         let mut world = caught_up();
         patch(&mut world, &json!({"status": {"catchUp": null, "disruption": {"phase": phase}}}));
         for _ in 0..4 {
-            assert_eq!(world.decide(&scene(&world)).plans.evidence.unwrap().launches, [], "{phase}");
-            world.reconcile(&scene(&world));
+            assert_eq!(world.decide(&world.scene()).plans.evidence.unwrap().launches, [], "{phase}");
+            world.reconcile(&world.scene());
         }
     }
 }
@@ -138,7 +138,7 @@ fn no_wait_assumes_a_shorter_timeout_than_a_member_has_or_recently_had() {
         patch(&mut world, &json!({"spec": {"network": {"rpcTimeout": "10s"}}, "status": status}));
         // The second time, the values come from the status that the first reconcile has written.
         for _ in 0..2 {
-            let scene = scene(&world);
+            let scene = world.scene();
             let input = scene.input();
             let due = signals(&input, None).longest_timeout.checks_due(now);
             let timeout = for_proof(input.view(), input.memory).rpc_timeout.unwrap();

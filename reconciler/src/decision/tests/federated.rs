@@ -16,13 +16,13 @@ use crate::act::Kind;
 use crate::observe::Role;
 use crate::operations::federation::Attempts;
 use crate::operations::federation::tests::{add_west, ledger};
-use crate::operations::gateways::tests::site::Site;
+use crate::operations::gateways::tests::site::GatewaySite;
 use crate::testing::sim::pools::{World, id};
 use crate::testing::sim::reconcile::evictable;
 
 #[derive(Clone)]
 struct Federation {
-    site: Site,
+    site: GatewaySite,
     west: SiteReport,
 }
 
@@ -31,7 +31,7 @@ impl Federation {
     fn new() -> Self {
         static CAUGHT_UP: OnceLock<Federation> = OnceLock::new();
         let build = || {
-            let mut site = Site::beside(World::settled(true), 3);
+            let mut site = GatewaySite::beside(World::proven(true), 3);
             site.run(90);
             let west = add_west(&mut site.world);
             site.elsewhere.extend(&west.nodes);
@@ -40,7 +40,6 @@ impl Federation {
             );
             // The default of a federation would start a rollout.
             site.edit(&json!({"network": {"rpcTimeout": "60s"}}));
-            patch(&mut site.world, &json!({"status": {"redundancy": null}}));
             let mut federation = Self { site, west };
             expect(&federation.after(0), DisruptionAllowed, "CatchingUp", "");
             federation.after(720);
@@ -51,7 +50,7 @@ impl Federation {
     }
 
     fn reconcile(&mut self) -> Decision {
-        let mut scene = self.site.scene().with_idle_nodes();
+        let mut scene = self.site.scene();
         self.west.reported_at = Some(Time::new(scene.now));
         scene.survey(Ok(&ledger(std::slice::from_ref(&self.west))), &[], Attempts::new());
         self.site.reconcile(&scene)
@@ -59,7 +58,7 @@ impl Federation {
 
     /// The last of a few reconciles that begin after so many seconds.
     fn after(&mut self, seconds: i64) -> Decision {
-        self.site.seconds += seconds;
+        self.site.world.advance(seconds);
         for _ in 0..3 {
             self.reconcile();
         }

@@ -4,7 +4,6 @@ use holdfast_crds::reports::conditions::ConditionType::Ready;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::single::scene;
 use super::{expect, patch};
 use crate::act::Kind;
 use crate::testing::sim::pools::{NAME, World, id};
@@ -15,7 +14,7 @@ use crate::testing::sim::pools::{NAME, World, id};
 fn ready_names_the_cause(#[case] spec: Value, #[case] cause: &str) {
     let mut world = World::settled(true);
     patch(&mut world, &json!({"spec": spec}));
-    expect(&world.decide(&scene(&world)), Ready, "NodeLocalPoolsNotReady", cause);
+    expect(&world.decide(&world.scene()), Ready, "NodeLocalPoolsNotReady", cause);
 }
 
 #[rstest]
@@ -25,7 +24,7 @@ fn ready_names_the_cause(#[case] spec: Value, #[case] cause: &str) {
 fn a_new_site_that_cannot_start_is_seen_and_not_ready(#[case] spec: Value, #[case] cause: &str) {
     let mut world = World::on_claims(&["kn-1"]);
     patch(&mut world, &json!({"spec": spec, "status": {"observedGeneration": -1}}));
-    expect(&world.decide_and_store(&scene(&world)), Ready, "NodeLocalPoolsNotReady", cause);
+    expect(&world.decide_and_store(&world.scene()), Ready, "NodeLocalPoolsNotReady", cause);
     let stored = world.get(Kind::GarageCluster, NAME).unwrap();
     assert_eq!(stored["status"]["observedGeneration"], stored["metadata"]["generation"]);
 }
@@ -52,7 +51,7 @@ fn the_default_status_does_not_make_a_request_of_a_new_site_count() {
     for _ in 0..2 {
         let cluster = world.kubernetes().cluster;
         assert!(cluster.disk_request().unwrap().is_ok() && cluster.new_disk_request().is_none());
-        world.decide_and_store(&scene(&world));
+        world.decide_and_store(&world.scene());
     }
 }
 

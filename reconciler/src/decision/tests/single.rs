@@ -23,23 +23,16 @@ use crate::site_requests::machines::Machine;
 use crate::site_requests::{Error, Site};
 use crate::status::Parts;
 use crate::testing::sim::pools::{World, id, now};
-use crate::testing::sim::reconcile::{Scene, evictable};
+use crate::testing::sim::reconcile::evictable;
 
 const MEMBER: &str = "site-a-storage-1";
 
-pub(super) fn scene(world: &World) -> Scene {
-    world.scene(world.observe(), now()).catching_up_at_once()
-}
-
 pub(super) fn caught_up() -> World {
-    let mut world = World::settled(true);
+    let mut world = World::proven(true);
     for node in ["kn-1", "kn-2", "kn-3"] {
         world.edit(Kind::Node, node, |it| {
             it["status"]["conditions"] = json!([{"type": "Ready", "status": "True"}]);
         });
-    }
-    for _ in 0..3 {
-        world.reconcile(&scene(&world));
     }
     assert_eq!(evictable(&world), 3);
     world
@@ -52,7 +45,7 @@ pub(super) fn requested(key: &str, value: &str) -> World {
 }
 
 fn need(world: &World, answers: &Answers) -> Option<Need> {
-    decide(&scene(world).input(), answers).err().map(|undecided| match undecided {
+    decide(&world.scene().input(), answers).err().map(|undecided| match undecided {
         Undecided::Needs(need) => need,
         Undecided::Unwritable(why) => panic!("{why}"),
     })
@@ -70,7 +63,7 @@ fn only_an_operation_needs_a_further_read() {
 
 #[test]
 fn the_status_names_an_operation_only_while_it_is_open() {
-    let named = |mut world: World| world.reconcile(&scene(&world)).status.records.remove("operation");
+    let named = |mut world: World| world.reconcile(&world.scene()).status.records.remove("operation");
     assert_eq!(named(requested(CHANGE_RPC_SECRET, "one")), Some(Some(json!("change-rpc-secret"))));
     assert_eq!(named(requested(OUT_OF_SERVICE, MEMBER)), Some(Some(json!("hold"))));
     assert_eq!(named(caught_up()), Some(None));
@@ -79,7 +72,7 @@ fn the_status_names_an_operation_only_while_it_is_open() {
 #[test]
 fn nothing_may_go_down_from_the_reconcile_in_which_an_operation_begins() {
     let mut world = requested(CHANGE_RPC_SECRET, "one");
-    let decision = world.reconcile(&scene(&world));
+    let decision = world.reconcile(&world.scene());
     expect(&decision, RpcSecretChanged, "Changing", "");
     expect(&decision, DisruptionAllowed, "PreconditionsNotMet", "the RPC secret is being changed");
     assert_eq!((decision.plans.verdicts.restart.is_whole.is_ok(), evictable(&world)), (false, 0));
@@ -97,7 +90,7 @@ fn the_proof_and_the_verdicts_are_told_while_no_action_is_allowed() {
             "NotObserved",
         ),
     ] {
-        let mut scene = scene(&world);
+        let mut scene = world.scene();
         scene.guards = guards;
         assert!(proofs::site(&scene.input()).busy.unwrap().what.contains(why));
         let decision = world.decide(&scene);
@@ -110,7 +103,7 @@ fn the_proof_and_the_verdicts_are_told_while_no_action_is_allowed() {
 fn a_disk_replacement_asks_for_its_trial_and_then_for_its_permissions() {
     let mut world = requested(REPLACE_DISK_REQUEST, &format!("{MEMBER}/{}", id(0x22)));
     let decided = |world: &World, found: &Found| {
-        let mut decision = world.decide(&scene(world));
+        let mut decision = world.decide(&world.scene());
         let (site, _) = decision.disk.need.take().unwrap();
         decision.resume(site, found, Time::new(now()))
     };
@@ -176,7 +169,7 @@ fn a_hold_does_not_advise_releasing_a_member_without_disks() {
 #[test]
 fn the_remark_about_unread_counters_names_the_cause() {
     let world = caught_up();
-    let mut scene = scene(&world);
+    let mut scene = world.scene();
     scene.observation.garage.missed_writes.clear();
     scene.failed_reads.metrics_pages =
         scene.memory.identities.values().map(|id| (*id, crate::garage::Error::Timeout)).collect();

@@ -10,7 +10,7 @@ use jiff::SignedDuration;
 use serde_json::{Value, from_value, json};
 
 use super::expect;
-use super::single::{caught_up, requested, scene};
+use super::single::{caught_up, requested};
 use crate::act::Kind;
 use crate::backend::restart;
 use crate::decision::Decision;
@@ -29,7 +29,7 @@ fn upgraded() -> World {
 fn tried(world: &mut World, second: i64, state: Option<&Value>) -> Decision {
     let mut pods = std::collections::BTreeMap::new();
     let reconcile = |_| {
-        let mut scene = scene(world);
+        let mut scene = world.scene();
         (scene.now, scene.trial_pods) = (scene.now + SignedDuration::from_secs(second), pods.clone());
         let decision = world.reconcile(&scene);
         for step in &decision.plans.image_trials {
@@ -52,7 +52,7 @@ fn tried(world: &mut World, second: i64, state: Option<&Value>) -> Decision {
 #[test]
 fn an_image_that_a_node_cannot_pull_permits_no_drain_until_a_later_trial_passes() {
     let mut world = upgraded();
-    expect(&world.reconcile(&scene(&world)), DisruptionAllowed, "PreconditionsNotMet", "is trying on Node");
+    expect(&world.reconcile(&world.scene()), DisruptionAllowed, "PreconditionsNotMet", "is trying on Node");
     for (second, state) in [(0, Some(json!({"waiting": {"reason": "ErrImagePull"}}))), (100, None)] {
         let failed = tried(&mut world, second, state.as_ref());
         expect(&failed, DisruptionAllowed, "PreconditionsNotMet", "cannot pull the image holdfast:next");
@@ -75,7 +75,7 @@ fn a_trial_that_cannot_be_made_says_so_and_blocks_nothing() {
 fn the_rpc_secret_is_deleted_only_behind_a_closed_budget_and_if_its_successors_are_admitted() {
     let mut world = requested(CHANGE_RPC_SECRET, "one");
     let is_refused = |world: &World| {
-        let mut scene = scene(world);
+        let mut scene = world.scene();
         scene.secrets = Err("exceeded quota".to_owned());
         let decision = world.decide(&scene);
         expect(&decision, RpcSecretChanged, "Refused", "exceeded quota");
@@ -83,11 +83,11 @@ fn the_rpc_secret_is_deleted_only_behind_a_closed_budget_and_if_its_successors_a
     };
     is_refused(&world);
     world.objects.retain(|target, _| target.kind != Kind::PodDisruptionBudget);
-    world.decide_and_store(&scene(&world));
-    assert!(world.reconcile(&scene(&world)).plans.rpc_secret.actions.is_empty());
+    world.decide_and_store(&world.scene());
+    assert!(world.reconcile(&world.scene()).plans.rpc_secret.actions.is_empty());
     assert_eq!(evictable(&world), 0);
     is_refused(&world);
-    assert_eq!(world.decide(&scene(&world)).plans.rpc_secret.actions.len(), 2);
+    assert_eq!(world.decide(&world.scene()).plans.rpc_secret.actions.len(), 2);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn a_member_gets_no_role_beside_blocks_on_data_claims_that_it_never_used() {
         world.edit(Kind::PersistentVolumeClaim, &format!("data-{member}-0"), |it| {
             it["metadata"]["creationTimestamp"] = created.into();
         });
-        let message = world.decide(&scene(&world)).published(NodeLocalIdentityReplaced).message.clone();
+        let message = world.decide(&world.scene()).published(NodeLocalIdentityReplaced).message.clone();
         assert_eq!(message.contains("already holds blocks"), is_refused, "{message}");
     }
 }

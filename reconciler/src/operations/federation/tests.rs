@@ -3,6 +3,7 @@
 mod lost;
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::names::annotation::cluster::{SKIP_SITE, UNMANAGED_NODES};
@@ -18,7 +19,7 @@ use crate::act::Kind;
 use crate::garage::Dialed;
 use crate::garage::ledger::Stored;
 use crate::observe::{GarageView, Layout, NodeState, OtherSites, Role};
-use crate::operations::gateways::tests::site::Site;
+use crate::operations::gateways::tests::site::GatewaySite;
 use crate::testing::sim::pools::{NAME, NAMESPACE, World, id, now};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
@@ -26,6 +27,7 @@ const WEST: u8 = 0xee;
 const NEW: u8 = 0xdd;
 
 /// The Writer, with three members, and what it can learn of the site `west`, which has one.
+#[derive(Clone)]
 struct Case {
     world: World,
     /// The nodes of other sites that the members see up.
@@ -68,13 +70,28 @@ pub(crate) fn ledger(reports: &[SiteReport]) -> Vec<Stored> {
 }
 
 impl Case {
+    /// The members have caught up since `west` joined.
     fn new() -> Self {
+        static CAUGHT_UP: OnceLock<Case> = OnceLock::new();
+        let build = || {
+            let mut case = Self::unreconciled();
+            for _ in 0..4 {
+                case.world.advance(720);
+                case.wait(720);
+                case.step();
+            }
+            case
+        };
+        CAUGHT_UP.get_or_init(build).clone()
+    }
+
+    /// Before the first reconcile as a federated site.
+    fn unreconciled() -> Self {
         Self::of(World::settled(true))
     }
 
     fn of(mut world: World) -> Self {
         let west = add_west(&mut world);
-        world.queues = [0x11, 0x22, 0x33, WEST, NEW].map(|node| (id(node), 0)).into();
         let mut case = Self {
             world,
             up: [id(WEST)].into(),
@@ -150,8 +167,8 @@ impl Case {
         let mut observation = self.world.observe();
         let remote = self.up.iter().map(|id| (*id, self.node(Some("10.9.0.1:3901"))));
         observation.garage.core.as_mut().unwrap().nodes.extend(remote);
-        let mut scene = self.world.scene(observation, self.now.timestamp()).catching_up_at_once();
-        scene.observation.garage.workers.retain(|id, _| self.world.queues.contains_key(id));
+        let mut scene = self.world.scene_of(observation);
+        scene.now = self.now.timestamp();
         (self.answers)(&mut scene.observation.garage);
         let ledger = [ledger(&self.others), self.entries.clone()].concat();
         let ledger = if self.is_ledger_read { Ok(ledger.as_slice()) } else { Err("no answer") };
@@ -329,7 +346,7 @@ fn an_invalid_external_node_is_named_and_gets_no_role(#[case] spec: Value, #[cas
 
 #[test]
 fn an_upgrade_assigns_no_role_that_the_earlier_release_ignored() {
-    let mut case = Case::new();
+    let mut case = Case::unreconciled();
     case.declare(NEW, &json!({}));
     case.up.insert(id(NEW));
     let ignored = json!({"type": "UnsupportedFields", "status": "True", "reason": "FeatureNotRun", "observedGeneration": 1,
@@ -364,7 +381,7 @@ fn the_status_shows_whether_a_release_has_ignored_an_external_node_silently(
 #[case::reports_unread(|case: &mut Case| case.is_ledger_read = false)]
 #[case::report_gone(|case: &mut Case| case.others.clear())]
 #[case::other_site_behind(|case: &mut Case| case.others[0].caught_up = false)]
-#[case::other_node_does_not_answer(|case: &mut Case| case.world.queues.retain(|node, _| *node != id(WEST)))]
+#[case::other_node_does_not_answer(|case: &mut Case| case.answers = |it| drop(it.workers.remove(&id(WEST))))]
 #[case::member_went_down(|case: &mut Case| case.world.remove(Kind::Pod, "site-a-storage-2-0"))]
 #[case::status_lost(|case: &mut Case| case.edit(&json!({"status": {"federation": null}})))]
 fn a_cordoned_node_gets_the_turn_until_anything_changes(#[case] change: fn(&mut Case)) {
@@ -434,7 +451,7 @@ fn a_silent_site_keeps_its_turn_until_it_is_skipped_and_counts_again_when_it_rep
 
 #[test]
 fn a_node_of_no_site_keeps_the_sites_uncoordinated_until_it_is_acknowledged() {
-    let mut case = Case::new();
+    let mut case = Case::unreconciled();
     case.world.layout.roles.insert(id(NEW), role("nas"));
     case.up.insert(id(NEW));
     case.others[0].layout_digest = reports::digest(&case.world.layout);
@@ -566,7 +583,7 @@ fn a_node_that_stays_cordoned_does_not_keep_the_turn_from_another_site() {
 #[test]
 fn an_external_gateway_makes_no_federation() {
     for (gateway, expected) in [(true, false), (false, true)] {
-        let mut case = Case::new();
+        let mut case = Case::unreconciled();
         case.edit(&json!({"spec": {"remoteClusters": null, "layoutManagement": null}}));
         case.declare(NEW, &json!({"gateway": gateway}));
         assert_eq!(is_federated(&case.world.kubernetes()), expected);
@@ -610,7 +627,7 @@ fn a_follower_asks_for_the_role_of_a_new_member_once_its_key_is_on_the_disk(
     let west = &mut case.others[0];
     (west.role, west.layout_digest) = (Some(SiteRole::Writer), reports::digest(&case.world.layout));
     case.world.edit(Kind::Pod, "site-a-storage-2-0", |pod| {
-        let at = now() - jiff::SignedDuration::from_secs(seconds);
+        let at = case.now.plus_seconds(-seconds);
         pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(at);
     });
     let Decision { ready, record, .. } = case.step();
@@ -725,8 +742,8 @@ fn a_removal_needs_proofs_of_the_other_sites_that_began_after_its_handover() {
 
 #[test]
 fn a_gateway_beside_a_member_cannot_be_spared_if_the_majority_needs_one_of_the_two() {
-    let mut site = Site::serving(1);
-    let bars = |site: &mut Site, node: &str| {
+    let mut site = GatewaySite::serving(1);
+    let bars = |site: &mut GatewaySite, node: &str| {
         site.world.edit(Kind::Pod, "site-a-gateway-0-0", |pod| pod["spec"]["nodeName"] = node.into());
         spread::cannot_spare_a_pair(&site.observe())
     };

@@ -15,18 +15,17 @@ const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 const SECRET: &str = "site-a-rpc-secret";
 
 /// Nothing but the objects survives a reconcile.
-struct Site {
+struct RpcSecretSite {
     world: World,
     keys: Result<Keys, String>,
     entropy: u8,
-    seconds: i64,
 }
 
-impl Site {
+impl RpcSecretSite {
     fn new(on_claims: bool) -> Self {
         let mut world = if on_claims { World::on_claims(&NODES) } else { World::new(&NODES) };
         world.settle();
-        let mut site = Self { world, keys: Ok(Keys::default()), entropy: 0, seconds: 0 };
+        let mut site = Self { world, keys: Ok(Keys::default()), entropy: 0 };
         site.edit(&json!({"status": {"redundancy": {}}}));
         site
     }
@@ -49,8 +48,7 @@ impl Site {
     /// Stores the record, and performs at most this many actions before the operator is killed.
     fn reconcile(&mut self, actions: usize) -> Decision {
         self.entropy += 1;
-        let mut scene =
-            self.world.scene(self.world.observe(), now() + jiff::SignedDuration::from_secs(self.seconds));
+        let mut scene = self.world.scene();
         (scene.keys, scene.entropy) = (self.keys.clone(), [self.entropy; 32]);
         let plans = self.world.decide_and_store(&scene).plans;
         let budgets = plans.site.actions.iter().filter(|it| it.name().contains("PodDisruptionBudget"));
@@ -97,7 +95,7 @@ fn every_member_gets_the_new_secret_once_for_each_token_wherever_the_operator_is
     #[values(false, true)] on_claims: bool,
     #[values(1, usize::MAX)] actions: usize,
 ) {
-    let mut site = Site::new(on_claims);
+    let mut site = RpcSecretSite::new(on_claims);
     let layout = site.world.layout.clone();
     for token in ["one", "two"] {
         let (old, before) = (site.recorded(), site.pods());
@@ -119,7 +117,7 @@ fn every_member_gets_the_new_secret_once_for_each_token_wherever_the_operator_is
 
 #[test]
 fn a_named_secret_is_changed_only_to_another_valid_value() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     let old =
         site.world.get(Kind::Secret, SECRET).unwrap()["data"]["rpc-secret"].as_str().unwrap().to_owned();
     let old = String::from_utf8(base64::engine::general_purpose::STANDARD.decode(old).unwrap()).unwrap();
@@ -142,7 +140,7 @@ fn a_named_secret_is_changed_only_to_another_valid_value() {
 
 #[test]
 fn a_change_ends_although_the_new_secret_was_restored_by_hand() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.request(Some("one"));
     (0..3).for_each(|_| drop(site.reconcile(usize::MAX)));
     site.world.edit(Kind::Secret, SECRET, |secret| secret["metadata"]["annotations"] = json!({}));
@@ -159,7 +157,7 @@ fn a_change_ends_although_the_new_secret_was_restored_by_hand() {
 #[case(json!({"metadata": {"generation": 2}, "spec": {"logging": {"level": "debug"}},
     "status": {"memberRollout": {"settledGeneration": 1, "observedGeneration": 2, "since": "2026-01-01T00:00:00Z"}}}), "a rollout")]
 fn it_does_not_begin_on_a_site_that_is_federated_or_changing(#[case] patch: Value, #[case] words: &str) {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.edit(&patch);
     site.world.settle();
     let (_, message) = site.refusal();
@@ -168,7 +166,7 @@ fn it_does_not_begin_on_a_site_that_is_federated_or_changing(#[case] patch: Valu
 
 #[test]
 fn it_does_not_begin_beside_a_foreign_node_or_without_the_keys() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.keys = Err("not listed".to_owned());
     assert_eq!(site.refusal().0, Reason::Waiting);
     site.keys = Ok(Keys::default());
@@ -206,7 +204,7 @@ fn every_derived_key_must_be_recoverable(
     };
     let handle =
         object("GarageCluster", NAMESPACE, "handle", json!({"connectTo": {"clusterRef": {"name": NAME}}}));
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.keys = Ok(Keys::at_risk(
         &Name::new(NAMESPACE, NAME),
         &[handle],
@@ -220,7 +218,7 @@ fn every_derived_key_must_be_recoverable(
 #[test]
 fn a_withdrawal_counts_only_while_the_old_secret_exists() {
     for (actions, is_changed) in [(0, false), (1, true)] {
-        let mut site = Site::new(true);
+        let mut site = RpcSecretSite::new(true);
         let old = site.recorded();
         site.request(Some("one"));
         site.reconcile(0);
@@ -234,20 +232,21 @@ fn a_withdrawal_counts_only_while_the_old_secret_exists() {
 
 #[test]
 fn after_a_long_outage_of_the_operator_the_keys_are_checked_again() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.request(Some("one"));
     assert!(site.reconcile(0).is_open());
-    (site.seconds, site.keys) = (3600, Err("not listed".to_owned()));
+    site.world.advance(3600);
+    site.keys = Err("not listed".to_owned());
     assert_eq!(site.refusal().0, Reason::Waiting);
 }
 
 #[test]
 fn no_member_restarts_while_one_would_lose_its_claim() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.request(Some("one"));
     site.reconcile(0);
     site.reconcile(usize::MAX);
-    let uids = |site: &Site| site.pods().into_iter().map(|it| it.0).collect::<Vec<_>>();
+    let uids = |site: &RpcSecretSite| site.pods().into_iter().map(|it| it.0).collect::<Vec<_>>();
     let before = uids(&site);
     site.world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-1-0", |claim| {
         claim["metadata"]["deletionTimestamp"] = json!(now());
@@ -261,7 +260,7 @@ fn no_member_restarts_while_one_would_lose_its_claim() {
 
 #[test]
 fn a_request_that_a_new_cluster_came_with_changes_nothing() {
-    let mut site = Site::new(true);
+    let mut site = RpcSecretSite::new(true);
     site.edit(&json!({"status": null}));
     assert_eq!(site.refusal().0, Reason::Spent);
 }

@@ -9,7 +9,7 @@ use holdfast_crds::reports::conditions::OldTokenReason as Reason;
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use super::world::{NAME, World, now};
+use super::world::{NAME, World};
 use crate::act::Kind;
 use crate::observe::Observation;
 use crate::operations::rollout::RolloutDecision;
@@ -21,11 +21,11 @@ const METRICS: &str = "metrics-token";
 const ORIGINAL: &str = "example-admin-token";
 
 /// Only the objects survive a reconcile, so each one is like the first after a restart.
-struct Site {
+struct TokenSite {
     world: World,
 }
 
-impl Site {
+impl TokenSite {
     fn new(on_claims: bool) -> Self {
         static SETTLED: [OnceLock<World>; 2] = [OnceLock::new(), OnceLock::new()];
         let world = SETTLED[usize::from(on_claims)].get_or_init(|| {
@@ -65,12 +65,14 @@ impl Site {
     }
 
     fn decide(&mut self, observation: Observation) -> RolloutDecision {
-        let mut scene = self.world.scene(observation, now()).catching_up_at_once();
+        let mut scene = self.world.scene_of(observation);
         scene.timings.leaves = 0;
         self.world.decide_and_store(&scene).plans.rollout.unwrap()
     }
 
+    /// Reconciles after the longest wait for a restarted member to catch up.
     fn reconcile(&mut self) -> RolloutDecision {
+        self.world.advance(720);
         let step = self.decide(self.world.observe());
         if let Some(pod) = &step.delete {
             self.world.remove(Kind::Pod, &pod.name);
@@ -80,12 +82,21 @@ impl Site {
     }
 
     fn restart_one(&mut self) {
-        assert!((0..6).any(|_| self.reconcile().delete.is_some()), "no member restarts");
+        assert!((0..8).any(|_| self.reconcile().delete.is_some()), "no member restarts");
     }
 
-    /// Reconciles for longer than a rollout takes, and counts the restarts.
+    /// Reconciles until the rollout has nothing left to do or to wait for, and counts the restarts.
     fn restarts(&mut self) -> usize {
-        (0..14).filter(|_| self.reconcile().delete.is_some()).count()
+        let (mut restarts, mut unchanged) = (0, 0);
+        for _ in 0..40 {
+            let before = self.world.version;
+            restarts += usize::from(self.reconcile().delete.is_some());
+            unchanged = if self.world.version == before { unchanged + 1 } else { 0 };
+            if unchanged == 2 {
+                break;
+            }
+        }
+        restarts
     }
 
     fn reported(&mut self) -> Option<(Reason, String)> {
@@ -104,7 +115,7 @@ fn a_changed_token_is_rolled_out_and_reported_until_the_last_member_has_it(
     } else {
         NODES.map(|n| format!("fast/{n}"))
     };
-    let mut site = Site::new(on_claims);
+    let mut site = TokenSite::new(on_claims);
     assert_eq!(site.reported(), None);
     let before = site.record();
     site.set(key, "second");
@@ -126,7 +137,7 @@ fn a_token_that_was_changed_before_an_upgrade_or_a_migration_waits_for_the_comma
     #[values(false, true)] is_migrated: bool,
     #[values(None, Some("RollingUpdate"))] strategy: Option<&str>,
 ) {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     site.edit(&json!({"updateStrategy": {"type": strategy}}));
     site.reconcile();
     site.changed_under_an_earlier_release();
@@ -145,7 +156,7 @@ fn a_token_that_was_changed_before_an_upgrade_or_a_migration_waits_for_the_comma
 
 #[test]
 fn a_further_change_after_an_upgrade_is_rolled_out() {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     site.changed_under_an_earlier_release();
     assert_eq!(site.restarts(), 0);
     site.set(ADMIN, "third");
@@ -159,7 +170,7 @@ fn a_token_that_changes_during_its_rollout_reaches_every_member(
     #[case] token: &str,
     #[case] restarts: usize,
 ) {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     site.set(ADMIN, "second");
     site.restart_one();
     site.set(ADMIN, token);
@@ -168,7 +179,7 @@ fn a_token_that_changes_during_its_rollout_reaches_every_member(
 
 #[test]
 fn a_token_that_is_changed_back_in_time_restarts_no_member_that_is_outdated_for_another_reason() {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     site.world.edit(Kind::GarageCluster, NAME, |it| it["spec"]["logging"] = json!({"level": "debug"}));
     site.set(ADMIN, "second");
     assert_eq!(site.reported().map(|(reason, _)| reason), Some(Reason::RollingOut));
@@ -180,9 +191,9 @@ fn a_token_that_is_changed_back_in_time_restarts_no_member_that_is_outdated_for_
 fn a_missing_or_invalid_token_restarts_no_member(
     #[values(None, Some(""), Some("with.dot"))] token: Option<&str>,
 ) {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     let source = site.world.get(Kind::Secret, SOURCE).unwrap().clone();
-    let damage = |site: &mut Site| match token {
+    let damage = |site: &mut TokenSite| match token {
         Some(token) => site.set(ADMIN, token),
         None => site.world.remove(Kind::Secret, SOURCE),
     };
@@ -210,7 +221,7 @@ fn an_old_token_is_reported_where_the_operator_restarts_no_member(
     #[case] patch: &Value,
     #[case] action: &str,
 ) {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     site.edit(patch);
     site.set(ADMIN, "second");
     assert_eq!(site.restarts(), 0);
@@ -222,7 +233,7 @@ fn an_old_token_is_reported_where_the_operator_restarts_no_member(
 
 #[test]
 fn a_changed_token_waits_for_a_held_member() {
-    let (mut site, held) = (Site::new(true), "site-a-storage-1");
+    let (mut site, held) = (TokenSite::new(true), "site-a-storage-1");
     site.world.held = holdfast_crds::ids::MemberName::on_claims(held);
     site.world.edit(Kind::StatefulSet, held, |set| set["spec"]["replicas"] = json!(0));
     site.patch(&json!({"metadata": {"annotations": {OUT_OF_SERVICE: held}}}));
@@ -239,7 +250,7 @@ fn a_changed_token_waits_for_a_held_member() {
 
 #[test]
 fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
-    let mut site = Site::new(true);
+    let mut site = TokenSite::new(true);
     let mut gateway = site.world.of(Kind::Pod)[0].clone();
     let mut copies =
         site.world.of(Kind::Secret).into_iter().map(|it| it["metadata"]["name"].as_str().unwrap());
@@ -263,7 +274,7 @@ fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
 
 #[test]
 fn a_single_member_is_not_counted_in_the_plural() {
-    let mut site = Site { world: World::new(&["kn-1"]) };
+    let mut site = TokenSite { world: World::new(&["kn-1"]) };
     site.world.settle();
     assert_eq!(site.reconcile().condition.message, "the member runs the current configuration");
 }

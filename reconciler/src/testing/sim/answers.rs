@@ -66,7 +66,7 @@ pub(crate) fn core(
     Core { answering: Some(answering), health, status_layout_version: layout.version, nodes, layout, history }
 }
 
-/// For a world whose Garage has no blocks.
+/// For a test that does not follow the blocks in transit.
 pub(crate) const fn nothing_in_transit() -> Transit {
     Transit { factor: 3, senders: BTreeMap::new() }
 }

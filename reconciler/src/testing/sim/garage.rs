@@ -3,6 +3,9 @@
 mod events;
 #[cfg(test)]
 mod removal;
+#[cfg(test)]
+#[allow(clippy::expect_used)]
+mod site;
 mod work;
 
 use holdfast_crds::ids::NodeId;
@@ -230,6 +233,8 @@ pub struct Garage {
     pub deferred_fails: bool,
     /// A repair of ours deleted a block that its node should keep: (node, item).
     pub deleted_by_us: Vec<(usize, usize)>,
+    /// The size of each data disk, in bytes.
+    pub disk_size: u64,
     /// Repairs take this long at most.
     pub slowness: i64,
     /// Chance.
@@ -366,16 +371,24 @@ impl Node {
 impl Garage {
     /// A settled cluster of `local` and `remote` storage nodes that all have the first items.
     pub fn new(seed: u64, version: GarageVersion, local: usize, remote: usize) -> Self {
-        let now = 1_800_000_000;
-        let n = local + remote;
-        let mut g = Self {
+        let mut g = Self::without_nodes(seed, version, 1_800_000_000);
+        for n in 0..local + remote {
+            g.add(Node::new(n, n >= local, true, g.now));
+        }
+        g.write_first_items();
+        g
+    }
+
+    /// A cluster in which no process has started yet.
+    pub(crate) const fn without_nodes(seed: u64, version: GarageVersion, now: i64) -> Self {
+        Self {
             now,
             version,
             rpc_timeout: 300,
-            nodes: (0..n).map(|i| Node::new(i, i >= local, true, now)).collect(),
+            nodes: Vec::new(),
             layout: Layout { version: 1, draining_until: None, staged: false, tag: 0, capacity: 1 << 40 },
             cuts: Vec::new(),
-            seen: vec![vec![(true, NEVER, true); n]; n],
+            seen: Vec::new(),
             acknowledged: 0,
             written: 0,
             anti_entropy: false,
@@ -384,16 +397,29 @@ impl Garage {
             metrics: true,
             deferred_fails: false,
             deleted_by_us: Vec::new(),
+            disk_size: 1 << 40,
             slowness: 90,
             rng: Rng::new(seed),
-        };
-        for _ in 0..3 {
-            g.write();
         }
-        for node in &mut g.nodes {
+    }
+
+    /// Adds a running node, which the others see at once.
+    fn add(&mut self, node: Node) {
+        for row in &mut self.seen {
+            row.push((true, NEVER, true));
+        }
+        self.nodes.push(node);
+        self.seen.push(vec![(true, NEVER, true); self.nodes.len()]);
+    }
+
+    /// Writes three items, whose block checks have already run.
+    fn write_first_items(&mut self) {
+        for _ in 0..3 {
+            self.write();
+        }
+        for node in &mut self.nodes {
             node.queue = [NEVER; ITEMS];
         }
-        g
     }
 
     /// Whether two processes reach each other now.

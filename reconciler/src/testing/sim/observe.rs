@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_crds::ids::LayoutVersion;
+use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::answers::{self, worker};
 use super::garage::{Alive, FIRST_REPAIR, FaultKind, Garage, GarageVersion, ITEMS, Node};
@@ -92,11 +92,8 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
     let alive = |n: &&Node| n.storage && !n.remote && n.alive == Alive::Up;
     let sync_rpc_errors =
         g.nodes.iter().filter(|n| metrics && alive(n)).map(|n| (n.id, n.sync_rpc_errors)).collect();
-    let counted = |writer: &Node| {
-        let count = |(x, node): (usize, &Node)| (node.id, writer.missed_writes.get(x).copied().unwrap_or(0));
-        g.nodes.iter().enumerate().filter(|(_, node)| node.storage).map(count).collect()
-    };
-    let missed_writes = g.nodes.iter().filter(|n| metrics && alive(n)).map(|n| (n.id, counted(n))).collect();
+    let missed_writes =
+        g.nodes.iter().filter(|n| metrics && alive(n)).map(|n| (n.id, missed_writes(g, n))).collect();
     let rpc_timeouts = g
         .nodes
         .iter()
@@ -128,6 +125,36 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         transit: None,
         calls: 6 + u32::from(ask_views) * 3,
     }
+}
+
+/// Adds what the running nodes report of their disks, tables, blocks and workers to a view that has the layout and the peers.
+#[cfg(test)]
+pub(crate) fn add_node_reports(g: &Garage, view: &mut GarageView) {
+    let Ok(core) = &mut view.core else { return };
+    for node in g.nodes.iter().filter(|node| node.alive == Alive::Up) {
+        let Some(state) = core.nodes.get_mut(&node.id).filter(|state| state.is_up) else { continue };
+        [state.data_partition, state.metadata_partition] = partitions(g, node).map(Some);
+        view.workers.insert(node.id, Ok(list_workers(g, node)));
+        view.block_errors.insert(node.id, Ok(list_errors(node, g.now)));
+        view.databases.insert(node.id, database(node));
+        view.sync_rpc_errors.insert(node.id, node.sync_rpc_errors);
+        view.missed_writes.insert(node.id, missed_writes(g, node));
+    }
+}
+
+/// How many writes of this node each storage node has missed.
+fn missed_writes(g: &Garage, writer: &Node) -> BTreeMap<NodeId, u64> {
+    let count = |(x, node): (usize, &Node)| (node.id, writer.missed_writes.get(x).copied().unwrap_or(0));
+    g.nodes.iter().enumerate().filter(|(_, node)| node.storage).map(count).collect()
+}
+
+/// The data disk and the metadata disk of a node.
+fn partitions(g: &Garage, node: &Node) -> [Partition; 2] {
+    let total = if node.unmounted.is_some() { g.disk_size / 8 } else { g.disk_size };
+    [
+        Partition { available: if node.data_full { 1000 } else { total - data_used(node) }, total },
+        Partition { available: if node.metadata_full { 0 } else { TERABYTE / 4 }, total: TERABYTE / 2 },
+    ]
 }
 
 /// A reserve of the file system, and a MiB for each block.
@@ -234,7 +261,7 @@ fn core(g: &Garage, at: usize) -> Core {
     };
     let nodes = g.nodes.iter().enumerate().map(|(i, n)| {
         let up = g.sees_up(at, i);
-        let data_total = if n.unmounted.is_some() { TERABYTE / 8 } else { TERABYTE };
+        let [data_partition, metadata_partition] = partitions(g, n).map(Some);
         let state = NodeState {
             is_up: up,
             draining: draining && !n.storage,
@@ -245,14 +272,8 @@ fn core(g: &Garage, at: usize) -> Core {
                 GarageVersion::V250 => "cargo:2.5.0".to_owned(),
             }),
             last_seen_secs_ago: None,
-            data_partition: Some(Partition {
-                available: if n.data_full { 1000 } else { data_total - data_used(n) },
-                total: data_total,
-            }),
-            metadata_partition: Some(Partition {
-                available: if n.metadata_full { 0 } else { TERABYTE / 4 },
-                total: TERABYTE / 2,
-            }),
+            data_partition,
+            metadata_partition,
         };
         (n.id, state)
     });
@@ -268,7 +289,7 @@ fn core(g: &Garage, at: usize) -> Core {
     answers::core(g.nodes[at].id, health(g, at), nodes.collect(), layout, trackers)
 }
 
-fn up_set(g: &Garage, at: usize) -> BTreeSet<holdfast_crds::ids::NodeId> {
+fn up_set(g: &Garage, at: usize) -> BTreeSet<NodeId> {
     (0..g.nodes.len()).filter(|i| g.sees_up(at, *i)).map(|i| g.nodes[i].id).collect()
 }
 

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::answers;
+use super::{Garage, GarageVersion, answers};
 use crate::act::{self, Action, Kind, Object, Target};
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::{
@@ -84,6 +84,8 @@ pub struct World {
     pub objects: BTreeMap<Target, Value>,
     pub disks: BTreeMap<String, Disk>,
     pub layout: Layout,
+    /// The tables, blocks and workers of the nodes, and the clock. Only whole reconciles read them.
+    pub storage: Garage,
     pub connected: BTreeSet<NodeId>,
     pub version: u64,
     pub settings: Settings,
@@ -91,7 +93,7 @@ pub struct World {
     /// Every layout version that was made, with its roles.
     pub versions: Vec<BTreeMap<NodeId, Role>>,
     pub variables: BTreeMap<(NodeId, String), String>,
-    /// Each node's pending block checks. While this is empty, no node lists its workers.
+    /// Each node's pending block checks, for plans of the members alone. The model has too few blocks for a backlog.
     pub queues: BTreeMap<NodeId, u64>,
     /// What clients asked of each node.
     pub requests: BTreeMap<NodeId, Requests>,
@@ -148,11 +150,14 @@ impl World {
     /// The same of another cluster, of which every Node has its labels.
     pub fn with(cluster: Value, nodes: &[&str]) -> Self {
         let labels = cluster["spec"]["storage"]["nodeLocalPools"][0]["selector"]["matchLabels"].clone();
+        let mut storage = Garage::without_nodes(0, GarageVersion::V250, now().as_second());
+        (storage.anti_entropy, storage.slowness, storage.disk_size) = (true, 20, 1 << 42);
         let mut world = Self {
             name: cluster["metadata"]["name"].as_str().unwrap().to_owned(),
             objects: BTreeMap::new(),
             disks: BTreeMap::new(),
             layout: answers::layout(0, BTreeMap::new()),
+            storage,
             connected: BTreeSet::new(),
             version: 1,
             settings: Settings::default(),
@@ -181,6 +186,11 @@ impl World {
                    "data": {"admin-token": "ZXhhbXBsZS1hZG1pbi10b2tlbg=="}}),
         );
         world
+    }
+
+    /// The simulated time. It starts at [`now`].
+    pub(crate) fn now(&self) -> Timestamp {
+        Timestamp::from_second(self.storage.now).unwrap()
     }
 
     pub(crate) fn put(&mut self, kind: Kind, mut value: Value) {
@@ -373,7 +383,7 @@ impl World {
                 entropy: &entropy,
             },
             crate::operations::proof::Timings::default().writeback,
-            now(),
+            self.now(),
         )
     }
 
@@ -385,9 +395,10 @@ impl World {
             typed(self.get(Kind::GarageCluster, &self.name).unwrap());
         let status = serde_json::to_value(&typed.status).unwrap();
         parts.recover(&step.recovered, &status);
-        let stored = |entry: &Entry| Stored { token: String::new(), created: now(), entry: entry.clone() };
+        let now = self.now();
+        let stored = |entry: &Entry| Stored { token: String::new(), created: now, entry: entry.clone() };
         self.ledger.extend(step.ledger.iter().map(stored));
-        let Some(write) = plan_status(&status, &parts, Some(1), now()) else { return false };
+        let Some(write) = plan_status(&status, &parts, Some(1), now) else { return false };
         let version = self.get(Kind::GarageCluster, &self.name).unwrap()["metadata"]["resourceVersion"]
             .as_str()
             .unwrap()

@@ -1,24 +1,27 @@
 //! Whole reconciles of a [`World`], through the function that the controller calls.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
-use holdfast_crds::ids::MemberName;
+use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
 use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::conditions::{Condition, ConditionType};
-use holdfast_crds::reports::status::{Phase, Redundancy, Time, Verification};
+use holdfast_crds::reports::status::{Phase, Time};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use kube::core::{Selector, SelectorExt as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::answers;
-use super::observe::TABLE_WORKERS;
-use super::pools::{NAMESPACE, World};
-use crate::act::{Action, Kind};
+use super::claims::cluster_on_claims;
+use super::observe::add_node_reports;
+use super::pools::{self, NAMESPACE, World};
+use super::{Garage, answers};
+use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::backend::LiveObjects;
 use crate::decision::disk::DiskMemory;
 use crate::decision::factor::FactorInput;
@@ -28,11 +31,11 @@ use crate::decision::guards::Guards;
 use crate::decision::{self, Answers, Decision, DryRun, Input, Need, Undecided};
 use crate::garage::Pages;
 use crate::garage::ledger::Stored;
-use crate::observe::{BlockErrors, FailedReads, Observation, Partition, PeerView, WorkerState, evaluate};
+use crate::observe::{FailedReads, Observation, PeerView, evaluate};
 use crate::operations::federation::probe::Probe;
 use crate::operations::federation::{Attempts, Sources, Survey};
 use crate::operations::gateways::Runs;
-use crate::operations::proof::{ProofDecision, Timings};
+use crate::operations::proof::{self, LaunchOutcome, Timings};
 use crate::operations::rpc_secret::Keys;
 use crate::operations::transit;
 use crate::{site, status};
@@ -46,8 +49,6 @@ pub(crate) struct Scene {
     pub timings: Timings,
     pub guards: Guards,
     pub gateways: Option<(GatewayView, Runs)>,
-    /// Replaces the proof, which this world's Garage cannot run.
-    pub proof: Option<ProofDecision>,
     pub keys: Result<Keys, String>,
     /// What the API server says to a new Secret.
     pub secrets: Result<(), String>,
@@ -90,43 +91,7 @@ impl Scene {
             disk: DiskMemory::default(),
             entropy: self.entropy,
             now: self.now,
-            assumed_proof: self.proof.clone(),
         }
-    }
-
-    /// Every storage node that is up has free space, idle workers and all its blocks, and sees what the others see.
-    pub(crate) fn with_idle_nodes(mut self) -> Self {
-        let garage = &mut self.observation.garage;
-        let Ok(core) = &mut garage.core else { return self };
-        let disk = Some(Partition { available: 1 << 41, total: 1 << 42 });
-        let storage: Vec<_> = evaluate::storage_nodes(core).collect();
-        let up: Vec<_> = storage.iter().copied().filter(|id| evaluate::is_up(core, *id)).collect();
-        let connected = core.nodes.values().filter(|node| node.is_up).count();
-        core.health = answers::health([connected, core.nodes.len()], [up.len(), storage.len()]);
-        for id in up {
-            let node = core.nodes.get_mut(&id).unwrap();
-            (node.data_partition, node.metadata_partition) = (disk, disk);
-            let tables = TABLE_WORKERS
-                .iter()
-                .flatten()
-                .zip(3..)
-                .map(|(name, id)| answers::worker(id, name, WorkerState::Idle, 0, Some(0)));
-            garage.workers.insert(id, Ok(tables.chain([World::resync(0)]).collect()));
-            garage.block_errors.insert(id, Ok(BlockErrors::default()));
-        }
-        let view = PeerView::of(core.health.clone(), &core.nodes);
-        garage.peer_views = Some(self.memory.identities.values().map(|id| (*id, Ok(view.clone()))).collect());
-        self
-    }
-
-    /// As [`Self::with_idle_nodes`], and a member has caught up in the second reconcile after its start.
-    pub(crate) fn catching_up_at_once(self) -> Self {
-        let verified_at = Some(Time::new(super::pools::now()).plus_seconds(1_000_000_000));
-        let verification =
-            Some(Verification { phase: Phase::Verified, verified_at, ..Verification::default() });
-        let redundancy = Some(Redundancy { verification, ..Redundancy::default() });
-        let proof = ProofDecision { redundancy, condition: None, actions: Vec::new(), made_up_after: 0 };
-        Self { proof: Some(proof), ..self.with_idle_nodes() }
     }
 
     /// Follows the blocks in transit, as the controller does once it has observed Garage. Without this, none are.
@@ -151,10 +116,130 @@ impl Decision {
     pub(crate) fn published(&self, kind: ConditionType) -> &Condition {
         &self.status.conditions[kind.as_str()]
     }
+
+    fn status_write(&self, scene: &Scene) -> Option<Action> {
+        let cluster = &scene.observation.kubernetes.cluster;
+        let write =
+            status::plan(&scene.stored["status"], &self.status, cluster.metadata.generation, scene.now)?;
+        Some(write.action(NAMESPACE, &cluster.name_any(), &cluster.resource_version().unwrap()))
+    }
+
+    /// Stores the status, and then performs the actions of a hold or a replacement, a removal, the rollout, the gateways, the members
+    /// and the proof, in the controller's order. `perform` returns whether an action is known to have been executed.
+    pub(crate) fn execute(&self, scene: &Scene, mut perform: impl FnMut(&Action) -> bool) {
+        if self.status_write(scene).is_some_and(|write| !perform(&write)) {
+            return;
+        }
+        let plans = &self.plans;
+        for actions in [&plans.maintenance.actions, &plans.removal.actions] {
+            // Each of these depends on the one before.
+            _ = actions.iter().all(&mut perform);
+        }
+        let restart = plans.rollout.as_ref().and_then(|it| it.action(NAMESPACE));
+        let gateways =
+            plans.gateways.iter().flat_map(|it| [&it.step.routing, &it.step.layout, &it.step.actions]);
+        for action in restart.iter().chain(gateways.flatten()).chain(&plans.site.actions) {
+            perform(action);
+        }
+        for launch in &plans.proof.actions {
+            let outcome = if perform(launch) { LaunchOutcome::Accepted } else { LaunchOutcome::NotExecuted };
+            let written = plans.proof.redundancy.as_ref().unwrap();
+            let next = proof::after_launch(written, launch, outcome, Time::new(scene.now));
+            if next != *written {
+                let name = scene.observation.kubernetes.cluster.name_any();
+                perform(&Action::Patch {
+                    target: Target::namespaced(Kind::GarageCluster, NAMESPACE, &name),
+                    status: true,
+                    patch: PatchBuilder::new().replace(["status", "redundancy"], json!(next)).build(),
+                    dry_run: false,
+                });
+            }
+        }
+    }
 }
 
 impl World {
-    pub(crate) fn scene(&self, observation: Observation, now: Timestamp) -> Scene {
+    /// A site of three members that has completed a proof in the hour before [`pools::now`].
+    pub(crate) fn proven(on_claims: bool) -> Self {
+        static PROVEN: [OnceLock<World>; 2] = [OnceLock::new(), OnceLock::new()];
+        let build = || {
+            let cluster = if on_claims { cluster_on_claims() } else { pools::cluster() };
+            let mut world = Self::with(cluster, &["kn-1", "kn-2", "kn-3"]);
+            world.storage.now -= 3300;
+            world.settle();
+            world.prove();
+            let rest = pools::now().duration_since(world.now()).as_secs();
+            assert!(rest >= 0, "the proof must end before the tests begin");
+            world.advance(rest);
+            world.reconcile(&world.scene());
+            world
+        };
+        PROVEN[usize::from(on_claims)].get_or_init(build).clone()
+    }
+
+    /// Requests a proof, and reconciles until it is complete.
+    pub(crate) fn prove(&mut self) {
+        self.request_proof();
+        let is_complete = (0..60).any(|_| {
+            self.advance(self.proof_interval().unwrap_or(0));
+            self.reconcile(&self.scene()).published(ConditionType::FullyReplicated).is_true()
+        });
+        assert!(is_complete, "{:?}", self.decide(&self.scene()).published(ConditionType::FullyReplicated));
+    }
+
+    pub(crate) fn request_proof(&mut self) {
+        let request = json!({"metadata": {"annotations": {VERIFY_REDUNDANCY: self.version.to_string()}}});
+        self.edit(Kind::GarageCluster, &self.name.clone(), |cluster| json_patch::merge(cluster, &request));
+    }
+
+    /// The seconds between two reconciles with which a running proof needs few of them. `None` if no proof is running.
+    pub(crate) fn proof_interval(&self) -> Option<i64> {
+        let phase = self.kubernetes().cluster.verification()?.phase;
+        phase.is_active().then_some(if phase == Phase::Settling { 700 } else { 60 })
+    }
+
+    /// Lets time pass, in which Garage syncs tables, repairs and fetches blocks.
+    pub(crate) fn advance(&mut self, seconds: i64) {
+        self.storage = self.current_storage();
+        self.storage.advance(seconds);
+    }
+
+    /// The model with the current roles and processes. The storage nodes of other sites always run.
+    fn current_storage(&self) -> Garage {
+        let uid = self.get(Kind::GarageCluster, &self.name).unwrap()["metadata"]["uid"].as_str().unwrap();
+        let roles = || self.layout.roles.iter().filter(|(_, role)| role.is_storage());
+        let remote = roles().filter(|(_, role)| !role.tags.iter().any(|tag| tag.ends_with(uid)));
+        let local = self.running().into_iter().map(|(_, id)| id);
+        let running: BTreeSet<NodeId> = local.chain(remote.map(|(id, _)| *id)).collect();
+        let mut storage = self.storage.clone();
+        storage.follow(&roles().map(|(id, _)| *id).collect(), &running);
+        storage
+    }
+
+    /// What a reconcile would read now.
+    pub(crate) fn scene(&self) -> Scene {
+        self.scene_of(self.observe())
+    }
+
+    /// The same for an observation that a test has changed. Every process sees the same peers.
+    pub(crate) fn scene_of(&self, observation: Observation) -> Scene {
+        let mut scene = self.scene_with(observation, &self.current_storage());
+        let garage = &mut scene.observation.garage;
+        if let Ok(core) = &mut garage.core {
+            let up = evaluate::storage_nodes(core).filter(|id| evaluate::is_up(core, *id)).count();
+            let connected = core.nodes.values().filter(|node| node.is_up).count();
+            let storage = evaluate::storage_nodes(core).count();
+            core.health = answers::health([connected, core.nodes.len()], [up, storage]);
+            let view = PeerView::of(core.health.clone(), &core.nodes);
+            garage.peer_views =
+                Some(scene.memory.identities.values().map(|id| (*id, Ok(view.clone()))).collect());
+        }
+        scene
+    }
+
+    /// The same for a test that simulates the layout and each node's view of its peers itself.
+    pub(crate) fn scene_with(&self, mut observation: Observation, storage: &Garage) -> Scene {
+        add_node_reports(storage, &mut observation.garage);
         Scene {
             memory: self.memory(&observation),
             observation,
@@ -163,12 +248,11 @@ impl World {
             timings: Timings::default(),
             guards: Guards::default(),
             gateways: None,
-            proof: None,
             keys: Ok(Keys::default()),
             secrets: Ok(()),
             trial_pods: BTreeMap::new(),
             entropy: [self.version.to_le_bytes()[0]; 32],
-            now,
+            now: self.now(),
             federation: None,
             stored: self.get(Kind::GarageCluster, &self.name).unwrap().clone(),
             settings: self.settings.clone(),
@@ -208,26 +292,32 @@ impl World {
 
     /// Decides, and writes the status.
     pub(crate) fn decide_and_store(&mut self, scene: &Scene) -> Decision {
-        let (decision, metadata) = (self.decide(scene), &scene.observation.kubernetes.cluster.metadata);
-        if let Some(write) =
-            status::plan(&scene.stored["status"], &decision.status, metadata.generation, scene.now)
-        {
-            self.perform(&write.action(NAMESPACE, &self.name, metadata.resource_version.as_ref().unwrap()));
+        let decision = self.decide(scene);
+        if let Some(write) = decision.status_write(scene) {
+            self.perform(&write);
         }
         decision
     }
 
-    /// Also performs what the rollout, the gateways and the members need.
+    /// Decides, writes the status and performs the actions.
     pub(crate) fn reconcile(&mut self, scene: &Scene) -> Decision {
-        let decision = self.decide_and_store(scene);
-        let plans = &decision.plans;
-        let restart = plans.rollout.as_ref().and_then(|it| it.action(NAMESPACE));
-        let gateways =
-            plans.gateways.iter().flat_map(|it| [&it.step.routing, &it.step.layout, &it.step.actions]);
-        for action in restart.iter().chain(gateways.flatten()).chain(&plans.site.actions) {
-            self.perform(action);
-        }
+        let decision = self.decide(scene);
+        decision.execute(scene, |action| match action {
+            Action::LaunchRepair { node, kind } => self.storage.launch(*node, *kind),
+            _ if self.is_conflict(action) => false,
+            _ => {
+                self.perform(action);
+                true
+            }
+        });
         decision
+    }
+
+    /// Whether this updates an object that an earlier action of the same reconcile has changed.
+    pub(crate) fn is_conflict(&self, action: &Action) -> bool {
+        let Action::Update(object) = action else { return false };
+        let stored = self.objects.get(&object.target()).map(|it| &it["metadata"]["resourceVersion"]);
+        stored != Some(&object.value["metadata"]["resourceVersion"])
     }
 
     fn live(&self, member: &MemberName) -> LiveObjects {

@@ -74,7 +74,7 @@ fn a_site_that_needs_every_member_blocks_drains_only_if_it_has_a_budget() {
     for (budget, expected) in [(json!({ "maxUnavailable": 1 }), 0), (Value::Null, 3)] {
         let mut world = with_budget(budget);
         edit(&mut world, |spec| spec["replication"]["factor"] = json!(2));
-        let scene = world.scene(world.observe(), crate::testing::sim::pools::now());
+        let scene = world.scene();
         let message = world.reconcile(&scene).plans.verdicts.machine.unwrap().message;
         assert_eq!((evictable(&world), message.contains("blocks every drain")), (expected, expected == 0));
     }

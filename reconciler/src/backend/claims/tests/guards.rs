@@ -104,8 +104,7 @@ fn a_claim_that_is_deleted_under_a_running_member_stops_rollouts_and_disruptions
         claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
     assert!(world.plan().rolling.unwrap().refused.unwrap().contains("of volume kn-2 to Retain"));
-    let decision =
-        world.decide(&world.scene(world.observe(), crate::testing::sim::pools::now()).with_idle_nodes());
+    let decision = world.decide(&world.scene());
     let allowed = decision.plans.verdicts.machine.unwrap();
     assert!(
         allowed.reason == DisruptionReason::PreconditionsNotMet && allowed.message.contains("to Retain"),

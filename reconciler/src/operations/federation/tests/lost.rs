@@ -9,7 +9,7 @@ const GATEWAY: u8 = 0xc1;
 
 /// The new member of `west` is connected and declared, and its old one is down.
 fn rebuilt() -> Case {
-    let mut case = Case::new();
+    let mut case = Case::unreconciled();
     case.up = [id(NEW)].into();
     case.declare(NEW, &json!({"zone": "west"}));
     case

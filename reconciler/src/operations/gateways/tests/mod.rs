@@ -6,7 +6,7 @@ use holdfast_crds::operations::gateways::State;
 use holdfast_crds::reports::conditions::{DisruptionReason, GatewayReason as Reason};
 use serde_json::json;
 
-use self::site::Site;
+use self::site::GatewaySite;
 use super::layout::{self, Next};
 use crate::act::{Action, Kind};
 use crate::garage::{Role, StagedChange, Tracker};
@@ -15,7 +15,7 @@ use crate::testing::sim::pools::{NAME, id};
 
 #[test]
 fn a_gateway_has_the_names_of_garage_operator_and_a_calm_site_gets_no_write() {
-    let mut site = Site::serving(1);
+    let mut site = GatewaySite::serving(1);
     let set = &site.world.get(Kind::StatefulSet, "site-a-gateway-0").unwrap()["spec"];
     assert_eq!(
         set["selector"]["matchLabels"],
@@ -30,14 +30,14 @@ fn a_gateway_has_the_names_of_garage_operator_and_a_calm_site_gets_no_write() {
     let writes = site.world.writes;
     // A new leader remembers nothing.
     site.runs.clear();
-    let scene = site.scene().catching_up_at_once();
+    let scene = site.scene();
     assert_eq!(site.reconcile(&scene).plans.site.actions, []);
     assert_eq!((site.run(60), site.world.writes), (Reason::Serving, writes));
 }
 
 #[test]
 fn a_gateway_gets_clients_only_with_a_connection_a_role_and_the_keys() {
-    let mut site = Site::new(1);
+    let mut site = GatewaySite::new(1);
     site.silent.insert(site.disks[0]);
     assert_eq!((site.run(200), site.roles()), (Reason::NotConnected, vec![]));
     site.silent.clear();
@@ -60,7 +60,7 @@ fn a_gateway_gets_clients_only_with_a_connection_a_role_and_the_keys() {
 
 #[test]
 fn even_the_last_gateway_leaves_the_service_when_it_is_behind_and_is_restarted_once() {
-    let mut site = Site::serving(1);
+    let mut site = GatewaySite::serving(1);
     let first = site.uids();
     site.silent.insert(site.disks[0]);
     assert_eq!((site.run(15), site.endpoints()), (Reason::Behind, 0));
@@ -76,7 +76,7 @@ fn even_the_last_gateway_leaves_the_service_when_it_is_behind_and_is_restarted_o
 
 #[test]
 fn without_an_observation_nothing_changes() {
-    let mut site = Site::serving(2);
+    let mut site = GatewaySite::serving(2);
     // One status write says so.
     let writes = site.world.writes + 1;
     site.is_observed = false;
@@ -85,7 +85,7 @@ fn without_an_observation_nothing_changes() {
 
 #[test]
 fn a_gateway_that_would_harm_the_storage_is_neither_started_nor_connected() {
-    let mut site = Site::new(1);
+    let mut site = GatewaySite::new(1);
     site.edit(&json!({"network": {"bootstrapPeers": [format!("{}@member:3901", id(0x11))]}}));
     site.factor = 2;
     assert_eq!((site.run(60), site.pod(0)), (Reason::FactorDiffers, None));
@@ -111,7 +111,7 @@ fn a_gateway_that_would_harm_the_storage_is_neither_started_nor_connected() {
 
 #[test]
 fn a_gateway_on_the_disk_of_a_member_never_changes_its_role() {
-    let mut site = Site::new(1);
+    let mut site = GatewaySite::new(1);
     let before = site.world.layout.clone();
     site.disks[0] = id(0x33);
     assert_eq!((site.run(90), site.endpoints()), (Reason::ConfigurationInvalid, 0));
@@ -122,7 +122,7 @@ fn a_gateway_on_the_disk_of_a_member_never_changes_its_role() {
 
 #[test]
 fn gateways_restart_one_at_a_time_and_only_while_a_majority_remains() {
-    let mut site = Site::serving(3);
+    let mut site = GatewaySite::serving(3);
     let before = site.uids();
     site.silent.extend([id(0x22), id(0x33)]);
     site.edit(&json!({"gateway": {"env": [{"name": "A", "value": "b"}]}}));
@@ -141,7 +141,7 @@ fn a_member_may_go_down_only_while_the_gateways_leave_a_majority() {
     for (gateways, down, is_allowed) in
         [(1, 0, true), (1, 1, false), (2, 1, true), (3, 1, true), (3, 2, false)]
     {
-        let mut site = Site::serving(gateways);
+        let mut site = GatewaySite::serving(gateways);
         site.silent.extend(&site.disks[..down]);
         assert_eq!(majority::without_a_member(&site.observe()).is_ok(), is_allowed, "{down} of {gateways}");
     }
@@ -149,7 +149,7 @@ fn a_member_may_go_down_only_while_the_gateways_leave_a_majority() {
 
 #[test]
 fn a_gateway_loses_its_clients_then_its_role_and_then_its_pod() {
-    let mut site = Site::serving(3);
+    let mut site = GatewaySite::serving(3);
     let before = site.uids();
     site.edit(&json!({"gateway": {"replicas": 1}}));
     for _ in 0..40 {
@@ -174,7 +174,7 @@ fn a_gateway_loses_its_clients_then_its_role_and_then_its_pod() {
 
 #[test]
 fn a_lost_identity_is_replaced_and_the_roles_of_others_stay() {
-    let mut site = Site::serving(2);
+    let mut site = GatewaySite::serving(2);
     site.disks[1] = id(0xb1);
     site.world.objects.retain(|target, _| target.name != "site-a-gateway-1-0");
     assert_eq!((site.run(90), site.roles()), (Reason::Serving, vec![id(0xa0), id(0xb1)]));
@@ -187,7 +187,7 @@ fn a_lost_identity_is_replaced_and_the_roles_of_others_stay() {
 
 #[test]
 fn dead_nodes_are_skipped_only_while_every_node_with_a_role_is_up() {
-    let mut site = Site::serving(1);
+    let mut site = GatewaySite::serving(1);
     for (down, skips) in [(None, true), (Some(id(0x22)), false), (Some(site.disks[0]), false)] {
         site.silent = down.into_iter().collect();
         let (mut storage, old) = (site.storage(), holdfast_crds::ids::LayoutVersion(1));
@@ -204,7 +204,7 @@ fn dead_nodes_are_skipped_only_while_every_node_with_a_role_is_up() {
 
 #[test]
 fn a_staged_change_of_another_client_and_a_further_zone_are_not_applied() {
-    let mut site = Site::new(1);
+    let mut site = GatewaySite::new(1);
     site.world.layout.staged.push(StagedChange { id: id(0x33), role: None });
     assert_eq!((site.run(90), site.world.versions.len()), (Reason::WaitingForLayout, 1));
     site.world.layout.staged.clear();
@@ -218,8 +218,8 @@ fn a_staged_change_of_another_client_and_a_further_zone_are_not_applied() {
 
 #[test]
 fn gateways_that_an_earlier_release_ignored_wait_for_a_change_of_the_spec() {
-    let mut site = Site::new(2);
-    let is_dormant = |site: &Site| site.world.kubernetes().cluster.has_dormant_gateways();
+    let mut site = GatewaySite::new(2);
+    let is_dormant = |site: &GatewaySite| site.world.kubernetes().cluster.has_dormant_gateways();
     assert!(!is_dormant(&site));
     let condition = json!({
         "type": "UnsupportedFields", "status": "True", "reason": "FeatureNotRun", "observedGeneration": 2, "lastTransitionTime": "2026-01-01T00:00:00Z",
@@ -236,7 +236,7 @@ fn gateways_that_an_earlier_release_ignored_wait_for_a_change_of_the_spec() {
 
 #[test]
 fn a_wrong_probe_takes_out_one_gateway_and_a_revert_brings_it_back() {
-    let mut site = Site::serving(2);
+    let mut site = GatewaySite::serving(2);
     site.edit(&json!({"gateway": {"readinessProbe": {"tcpSocket": {"port": 1}}}}));
     assert_eq!((site.run(400), site.endpoints()), (Reason::Progressing, 1));
     site.edit(&json!({"gateway": {"readinessProbe": null}}));
@@ -245,7 +245,7 @@ fn a_wrong_probe_takes_out_one_gateway_and_a_revert_brings_it_back() {
 
 #[test]
 fn a_gateway_that_cannot_store_changes_and_a_restored_pod_get_no_clients() {
-    let mut site = Site::serving(2);
+    let mut site = GatewaySite::serving(2);
     site.failing = Some(site.disks[0]);
     assert_eq!((site.run(30), site.endpoints()), (Reason::Behind, 1));
     site.is_observed = false;
@@ -256,7 +256,7 @@ fn a_gateway_that_cannot_store_changes_and_a_restored_pod_get_no_clients() {
 
 #[test]
 fn a_staged_removal_is_finished_unless_the_gateway_has_clients() {
-    let mut site = Site::serving(1);
+    let mut site = GatewaySite::serving(1);
     site.world.layout.staged.push(StagedChange { id: site.disks[0], role: None });
     site.run(30);
     assert_eq!((site.world.versions.len(), site.endpoints()), (2, 1));
@@ -266,7 +266,7 @@ fn a_staged_removal_is_finished_unless_the_gateway_has_clients() {
 
 #[test]
 fn members_do_not_leave_the_zone_of_a_gateway() {
-    let mut site = Site::serving(1);
+    let mut site = GatewaySite::serving(1);
     site.edit(&json!({"zone": "rack-2"}));
     let mut observation = site.observe();
     observation.kubernetes.pods.retain(|it| !crate::observe::kubernetes::is_of_gateway(&it.metadata));
@@ -277,8 +277,8 @@ fn members_do_not_leave_the_zone_of_a_gateway() {
 
 #[test]
 fn a_gateway_is_neither_restarted_nor_evicted_while_its_next_pod_would_be_refused() {
-    let mut site = Site::serving(2);
-    let fewest = |site: &Site| {
+    let mut site = GatewaySite::serving(2);
+    let fewest = |site: &GatewaySite| {
         site.world.get(Kind::PodDisruptionBudget, "site-a-gateway").unwrap()["spec"]["minAvailable"].clone()
     };
     let before = site.uids();
@@ -302,7 +302,7 @@ fn only_the_placement_of_gateways_makes_waiting_for_a_reboot_useless() {
         (2, 0, None),
         (2, 1, Some(DisruptionReason::PreconditionsNotMet)),
     ] {
-        let mut site = Site::serving(gateways);
+        let mut site = GatewaySite::serving(gateways);
         site.silent.extend(&site.disks[..down]);
         let machine = |name: &str| Machine { name: name.to_owned(), is_ready: true, boot_id: String::new() };
         let nodes = [0x11, 0x22, 0x33].map(id).into_iter().chain(site.disks);

@@ -16,12 +16,12 @@ use crate::decision::gateways::GatewayView;
 use crate::garage::{Layout, NodeState};
 use crate::observe::{Observation, PeerView};
 use crate::site::members::identity;
-use crate::testing::sim::pools::{self, NAME, NAMESPACE, World, id};
+use crate::testing::sim::pools::{NAME, NAMESPACE, World, id};
 use crate::testing::sim::reconcile::Scene;
 use crate::{backend, site};
 
 #[derive(Clone)]
-pub(crate) struct Site {
+pub(crate) struct GatewaySite {
     pub world: World,
     /// The identity on the disk of each gateway, by ordinal.
     pub disks: [NodeId; 3],
@@ -39,14 +39,13 @@ pub(crate) struct Site {
     pub is_observed: bool,
     pub runs: Runs,
     pub last: Decision,
-    pub seconds: i64,
     /// The storage nodes of other sites, which are up.
     pub elsewhere: Vec<NodeId>,
 }
 
-impl Site {
+impl GatewaySite {
     pub(crate) fn new(replicas: usize) -> Self {
-        Self::beside(World::settled(false), replicas)
+        Self::beside(World::proven(false), replicas)
     }
 
     pub(crate) fn beside(world: World, replicas: usize) -> Self {
@@ -62,7 +61,6 @@ impl Site {
             is_observed: true,
             runs: Runs::new(),
             last: Decision::default(),
-            seconds: 0,
             elsewhere: Vec::new(),
         };
         site.edit(&json!({"gateway": {"replicas": replicas}}));
@@ -132,16 +130,17 @@ impl Site {
 
     /// The next reconcile, five seconds after the last.
     pub(crate) fn scene(&mut self) -> Scene {
-        self.seconds += 5;
-        let now = pools::now() + jiff::SignedDuration::from_secs(self.seconds);
-        let (mut scene, storage) = (self.world.scene(self.observe(), now), self.storage());
+        self.world.advance(5);
+        let (mut scene, storage, now) =
+            (self.world.scene_of(self.observe()), self.storage(), self.world.now());
         let (observation, memory) = (&scene.observation, &mut scene.memory);
         let view = &observation.kubernetes;
         let mut answers = Answers {
             pushed: self.pushed.iter().map(|rows| (id(0x11), vec![*rows])).collect(),
             ..Answers::default()
         };
-        answers.failed_syncs = self.failing.map(|it| (id(0x11), [(it, self.seconds.unsigned_abs())].into()));
+        answers.failed_syncs =
+            self.failing.map(|it| (id(0x11), [(it, now.as_second().unsigned_abs())].into()));
 
         for (ordinal, id) in self.disks.into_iter().enumerate() {
             let Some(pod) =
@@ -191,7 +190,7 @@ impl Site {
     /// Reconciles every five seconds, and returns the last reason of `GatewaysReady`.
     pub(crate) fn run(&mut self, seconds: i64) -> GatewayReason {
         for _ in 0..seconds / 5 {
-            let scene = self.scene().catching_up_at_once();
+            let scene = self.scene();
             self.reconcile(&scene);
         }
         self.last.condition.as_ref().map_or(GatewayReason::Serving, |it| it.reason)

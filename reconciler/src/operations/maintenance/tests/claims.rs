@@ -7,20 +7,20 @@ use holdfast_crds::reports::conditions::ConditionType::{NodeLocalIdentityReplace
 use holdfast_crds::reports::status::ServicePhase as Phase;
 use serde_json::json;
 
-use super::world::{Backend, SERVICED, World, old};
+use super::world::{Backend, MaintainedSite, SERVICED, old};
 use crate::act::Kind;
 
 const MEMBER: &str = "site-a-storage-2";
 
-fn turns(world: &mut World, count: usize) -> (String, String) {
+fn turns(world: &mut MaintainedSite, count: usize) -> (String, String) {
     for _ in 0..count {
         world.turn();
     }
     world.reported(NodeLocalOutOfService)
 }
 
-fn held() -> World {
-    let mut world = World::on(Backend::Claims);
+fn held() -> MaintainedSite {
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.turn_to(Phase::OutOfService);
     world.admin_is_idle = true;
     assert_eq!(world.reported(NodeLocalOutOfService).0, "SafeToService");
@@ -28,8 +28,8 @@ fn held() -> World {
 }
 
 /// Its machine lost power, and the administrator asks for a hold without a proof.
-fn dead() -> World {
-    let mut world = World::on(Backend::Claims);
+fn dead() -> MaintainedSite {
+    let mut world = MaintainedSite::on(Backend::Claims);
     (world.off, world.admin_is_idle) = (Some(SERVICED.to_owned()), true);
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
@@ -52,7 +52,7 @@ fn a_member_that_is_scaled_up_during_its_hold_is_not_safe_until_it_has_stopped_a
 /// The plugin makes this change in one write.
 #[test]
 fn a_hold_can_take_the_place_of_a_replacement_that_waits() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     (world.off, world.admin_is_idle) = (Some(SERVICED.to_owned()), true);
     world.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
     turns(&mut world, 4);
@@ -66,7 +66,7 @@ fn a_hold_can_take_the_place_of_a_replacement_that_waits() {
 
 #[test]
 fn a_hold_keeps_the_claims_of_a_stateful_set_that_would_delete_them() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.turn_to(Phase::Deactivating);
     world.kube.edit(Kind::StatefulSet, MEMBER, |set| {
         set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] = json!("Delete");
@@ -78,11 +78,11 @@ fn a_hold_keeps_the_claims_of_a_stateful_set_that_would_delete_them() {
 
 #[test]
 fn a_running_member_is_stopped_only_after_the_budget_was_seen_closed() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.turn_to(Phase::Deactivating);
     for _ in 0..3 {
         world.kube.objects.retain(|target, _| target.kind != Kind::PodDisruptionBudget);
-        world.now += 60;
+        world.kube.storage.advance(60);
         assert_eq!(world.reconcile().actions, []);
     }
     world.turn_to(Phase::OutOfService);
@@ -109,7 +109,7 @@ fn a_deleted_node_is_no_evidence_and_the_condition_names_the_way_on() {
 
 #[test]
 fn the_boot_of_another_node_is_not_taken_for_a_restart_of_the_machine() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     for node in ["kn-1", SERVICED] {
         world.kube.edit(Kind::Node, node, |it| it["status"]["nodeInfo"] = json!({ "bootID": node }));
     }
@@ -126,7 +126,7 @@ fn the_boot_of_another_node_is_not_taken_for_a_restart_of_the_machine() {
 
 #[test]
 fn a_member_that_another_operator_runs_is_not_held() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.kube.settings.manage = false;
     let (_, message) = turns(&mut world, 8);
     assert!(message.contains("members.manage=true"), "{message}");
@@ -152,15 +152,15 @@ fn a_pod_that_only_waits_on_another_node_is_no_evidence() {
 
 const POD: &str = "site-a-storage-2-0";
 
-fn hold_unverified(world: &mut World) -> (String, String) {
+fn hold_unverified(world: &mut MaintainedSite) -> (String, String) {
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
     turns(world, 12)
 }
 
 /// The member's Pod is gone, and its next one is never scheduled.
-fn pending(was_seen_to_end: bool) -> World {
-    let mut world = World::on(Backend::Claims);
+fn pending(was_seen_to_end: bool) -> MaintainedSite {
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.admin_is_idle = true;
     let uid = world.kube.get(Kind::Pod, POD).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
     world.ended.extend(was_seen_to_end.then_some(uid));
@@ -198,7 +198,7 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_opera
 #[test]
 fn a_member_is_not_held_while_its_pod_has_the_last_copy_of_a_secret() {
     for backend in [Backend::Pool, Backend::Claims] {
-        let mut world = World::on(backend);
+        let mut world = MaintainedSite::on(backend);
         world.kube.remove(Kind::Secret, "site-a-rpc-secret");
         let (reason, message) = turns(&mut world, 8);
         assert!(
@@ -211,8 +211,8 @@ fn a_member_is_not_held_while_its_pod_has_the_last_copy_of_a_secret() {
 
 #[test]
 fn a_hold_without_a_proof_does_not_end_the_pod_that_keeps_a_deleted_claim() {
-    let mut world = World::on(Backend::Claims);
-    (world.admin_is_idle, world.proven) = (true, None);
+    let mut world = MaintainedSite::unproven(Backend::Claims);
+    world.admin_is_idle = true;
     world.kube.edit(Kind::PersistentVolumeClaim, &format!("data-{POD}"), |claim| {
         claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
@@ -231,7 +231,7 @@ fn a_member_that_never_started_after_its_release_is_held_again_without_a_reboot(
 
 #[test]
 fn beside_another_operator_a_hold_does_not_miss_the_secrets_that_it_never_reads() {
-    let mut world = World::on(Backend::Pool);
+    let mut world = MaintainedSite::on(Backend::Pool);
     world.kube.settings.manage = false;
     world.kube.remove(Kind::Secret, "site-a-rpc-secret");
     world.turn_to(Phase::OutOfService);
@@ -239,8 +239,8 @@ fn beside_another_operator_a_hold_does_not_miss_the_secrets_that_it_never_reads(
 
 #[test]
 fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_was_suspended() {
-    let mut world = World::on(Backend::Claims);
-    let suspend = |world: &mut World, suspended: bool| {
+    let mut world = MaintainedSite::on(Backend::Claims);
+    let suspend = |world: &mut MaintainedSite, suspended: bool| {
         world.kube.edit(Kind::GarageCluster, "site-a", |it| {
             it["spec"]["maintenance"] = json!({ "suspended": suspended });
         });
@@ -261,7 +261,7 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_
 
 #[test]
 fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.kube.settings.own_image = Some("registry.example/garage-holdfast:0.1.0".to_owned());
     // The Pods have run that image, so it needs no trial.
     for index in 0..3 {
@@ -285,7 +285,7 @@ fn a_replacement_ends_only_once_the_old_identity_cannot_start() {
 
 #[test]
 fn a_new_identity_on_the_node_of_another_member_gets_its_role_only_after_a_confirmation() {
-    let mut world = World::on(Backend::Claims);
+    let mut world = MaintainedSite::on(Backend::Claims);
     world.turn_to(Phase::OutOfService);
     // It was on a fourth Node, and the records have another member where its new volumes land.
     world.kube.edit(Kind::GarageNode, MEMBER, |node| node["status"]["identityNode"] = json!("kn-4"));

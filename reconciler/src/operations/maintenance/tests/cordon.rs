@@ -3,12 +3,12 @@
 use serde_json::json;
 
 use super::super::*;
-use super::world::{SERVICED, STAYS, World};
+use super::world::{MaintainedSite, SERVICED, STAYS};
 use crate::act::Kind;
 
 #[test]
 fn a_cordon_delays_a_hold_only_if_it_is_on_another_members_node() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     for node in [SERVICED, STAYS[0]] {
         world.kube.edit(Kind::Node, node, |node| node["spec"] = json!({"unschedulable": true}));
     }

@@ -4,14 +4,14 @@ use serde_json::json;
 
 use super::super::*;
 use super::scenario::states;
-use super::world::{MEMBER, NEW, SERVICED, STAYS, World};
+use super::world::{MEMBER, MaintainedSite, NEW, SERVICED, STAYS};
 use crate::act::Kind;
 use crate::observe::StagedChange;
 use crate::site::tests::world::id;
 use crate::testing::fixtures::faults::sampled;
 
 /// After each reconcile of the scenario, another client makes a change, and reverts it a few reconciles later.
-fn disturbed(done: impl Fn(&mut World), fixed: impl Fn(&mut World)) {
+fn disturbed(done: impl Fn(&mut MaintainedSite), fixed: impl Fn(&mut MaintainedSite)) {
     for (at, before) in sampled(states().iter().enumerate(), 2) {
         let mut world = before.clone();
         world.admin_is_idle = true;
@@ -34,8 +34,9 @@ fn with_annotations(hold: Option<&'static str>, replace: Option<&'static str>) {
         },
         |world| {
             // What was begun for another machine ends before anything else begins.
-            let other =
-                |world: &World| world.service().is_some_and(|s| s.is_under_way() && s.member() != MEMBER);
+            let other = |world: &MaintainedSite| {
+                world.service().is_some_and(|s| s.is_under_way() && s.member() != MEMBER)
+            };
             if other(world) {
                 world.annotate(OUT_OF_SERVICE, None);
                 world.annotate(REPLACE_IDENTITY, None);
@@ -45,7 +46,7 @@ fn with_annotations(hold: Option<&'static str>, replace: Option<&'static str>) {
                     world.turn();
                 }
             }
-            world.annotations_of_the_wish();
+            world.annotate_for_goal();
         },
     );
 }
@@ -102,7 +103,7 @@ fn both_annotations_at_once_between_any_two_reconciles() {
 fn a_node_object_that_is_recreated_between_any_two_reconciles() {
     disturbed(
         |world| {
-            let uid = format!("anew-{}", world.now);
+            let uid = format!("anew-{}", world.kube.version);
             world.kube.put(
                 Kind::Node,
                 json!({"apiVersion": "v1", "kind": "Node",

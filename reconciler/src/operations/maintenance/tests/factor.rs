@@ -4,13 +4,13 @@ use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
 use serde_json::json;
 
 use super::super::*;
-use super::world::{MEMBER, SERVICED, World, old};
+use super::world::{MEMBER, MaintainedSite, SERVICED, old};
 use crate::act::Kind;
 use crate::site::tests::world::NAME;
 
 #[test]
 fn with_factor_2_a_faulty_member_is_held_as_soon_as_it_is_down() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     (world.admin_is_idle, world.second_failure) = (true, true);
     world.kube.edit(Kind::GarageCluster, NAME, |cluster| cluster["spec"]["replication"]["factor"] = json!(2));
     world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::super::*;
-use super::world::{MEMBER, NEW, SERVICED, STAYS, Wish, World, old};
+use super::world::{Backend, Goal, MEMBER, MaintainedSite, NEW, SERVICED, STAYS, old};
 use crate::act::Kind;
 use crate::site::tests::world::{NAME, id};
 
@@ -12,21 +12,21 @@ const MARKERS: [&str; 2] =
     ["/srv/garage/fast/meta/.garage-volume-id", "/srv/garage/fast/data/.garage-volume-id"];
 
 /// A hold whose disk may be touched, and nobody who goes on with it.
-fn safe() -> World {
-    let mut world = World::new();
+fn safe() -> MaintainedSite {
+    let mut world = MaintainedSite::new();
     for _ in 0..60 {
-        if world.wish != Wish::Safe {
+        if world.goal != Goal::Safe {
             break;
         }
         world.turn();
     }
-    assert_eq!(world.wish, Wish::Named, "{:?}", world.service());
+    assert_eq!(world.goal, Goal::Named, "{:?}", world.service());
     world.admin_is_idle = true;
     world
 }
 
 /// The hold of a member whose disk is not mounted is released.
-fn released_without_its_disk() -> World {
+fn released_without_its_disk() -> MaintainedSite {
     let mut world = safe();
     world.kube.disks.get_mut(SERVICED).unwrap().mounted = false;
     for _ in 0..6 {
@@ -57,30 +57,29 @@ fn a_member_without_its_marker_says_so_while_it_is_restored() {
 /// The mode is one of the process: it keeps the one that it was started with.
 #[test]
 fn a_site_whose_members_were_not_restarted_since_it_was_dangerous_makes_no_disk_safe() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
-    let mode = |world: &mut World, mode: &str| {
+    let mode = |world: &mut MaintainedSite, mode: &str| {
         let mode = json!(mode);
         world.kube.edit(Kind::GarageCluster, NAME, |c| c["spec"]["replication"]["consistencyMode"] = mode);
         for _ in 0..3 {
             world.turn();
         }
     };
-    let restart = |world: &mut World, node: &str| {
+    let restart = |world: &mut MaintainedSite, node: &str| {
         world.kube.objects.retain(|target, _| target.kind != Kind::Pod || !target.name.ends_with(node));
         for _ in 0..3 {
             world.turn();
         }
-        world.proven = Some(world.garage.newest().version);
     };
-    let held = |world: &mut World| {
+    let held = |world: &mut MaintainedSite| {
+        world.prove();
         world.annotate(OUT_OF_SERVICE, Some(MEMBER));
         world.turn_to(Phase::OutOfService);
         world.turn();
         let (reason, _) = world.reported(ConditionType::NodeLocalOutOfService);
         world.annotate(OUT_OF_SERVICE, None);
         world.turn_to(Phase::InService);
-        world.proven = Some(world.garage.newest().version);
         reason
     };
     mode(&mut world, "dangerous");
@@ -103,7 +102,7 @@ fn a_replacement_that_waits_for_such_a_member_says_so_too() {
 
 #[test]
 fn a_hold_of_such_a_member_says_it_too() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     world.kube.disks.get_mut(SERVICED).unwrap().mounted = false;
     world.kube.objects.retain(|target, _| target.kind != Kind::Pod || !target.name.ends_with(SERVICED));
@@ -180,7 +179,7 @@ fn a_member_whose_pool_is_gone_or_cannot_select_says_that() {
 /// An administrator acts on a machine because of what a condition says.
 #[test]
 fn an_identity_in_a_condition_has_its_node() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     (world.admin_is_idle, world.second_failure) = (true, true);
     let [stays, _] = STAYS;
     world.kube.disks.get_mut(stays).unwrap().mounted = false;
@@ -194,7 +193,7 @@ fn an_identity_in_a_condition_has_its_node() {
 }
 
 /// What the webhook would have refused, had it been asked.
-fn is_refused_beside(world: &mut World, key: &str, condition: ConditionType) {
+fn is_refused_beside(world: &mut MaintainedSite, key: &str, condition: ConditionType) {
     let before = world.service();
     assert!(before.is_some());
     world.annotate(key, Some("fast/kn-3/x/y"));
@@ -206,7 +205,7 @@ fn is_refused_beside(world: &mut World, key: &str, condition: ConditionType) {
 
 #[test]
 fn a_replacement_that_is_not_understood_is_refused_although_an_earlier_one_is_on_record() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.finish(&"once");
     world.admin_is_idle = true;
     world.annotate(REPLACE_IDENTITY, None);
@@ -216,7 +215,7 @@ fn a_replacement_that_is_not_understood_is_refused_although_an_earlier_one_is_on
 
 #[test]
 fn a_hold_that_is_not_understood_is_refused_although_an_earlier_one_is_on_record() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
@@ -246,8 +245,8 @@ fn a_second_disk_that_dies_during_a_hold_is_replaced_once_the_held_member_is_bac
 /// It was out of service without a proof: the hold waited for its health, and its health for the hold.
 #[test]
 fn a_member_that_loses_its_label_while_its_hold_only_waits_gets_it_back() {
-    let mut world = World::new();
-    (world.admin_is_idle, world.proven) = (true, None);
+    let mut world = MaintainedSite::unproven(Backend::Pool);
+    world.admin_is_idle = true;
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn();
     assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
@@ -265,7 +264,7 @@ fn a_member_that_loses_its_label_while_its_hold_only_waits_gets_it_back() {
 
 #[test]
 fn a_member_whose_hold_is_on_no_record_any_more_gets_no_label_before_the_annotation_goes() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
@@ -352,7 +351,7 @@ fn a_member_that_the_pools_leave_alone_says_why_it_does_not_return() {
         (claimed, "a HostPath claim on Node kn-3 cannot be read"),
         (collision, "the records of fast/kn-3 name different identities"),
     ] {
-        let mut world = World::new();
+        let mut world = MaintainedSite::new();
         world.admin_is_idle = true;
         world.annotate(OUT_OF_SERVICE, Some(MEMBER));
         world.turn_to(Phase::OutOfService);

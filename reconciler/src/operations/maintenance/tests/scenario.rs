@@ -3,25 +3,25 @@
 use std::sync::OnceLock;
 
 use holdfast_crds::reports::conditions::ConditionType;
-use holdfast_crds::reports::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
 use holdfast_crds::reports::status::ServicePhase;
 use holdfast_crds::resources::crd;
 use rstest::rstest;
 use serde_json::Value;
 
-use super::world::{Backend, STAYS, World};
+use super::world::{Backend, Goal, MaintainedSite, NEW, STAYS, old};
 use crate::act::Kind;
+use crate::site::tests::world::id;
 use crate::testing::fixtures::faults::{Fault, sampled};
 
 /// The state after each reconcile of a scenario without faults.
-pub(crate) fn states() -> &'static [World] {
+pub(crate) fn states() -> &'static [MaintainedSite] {
     states_on(Backend::Pool)
 }
 
-pub(crate) fn states_on(backend: Backend) -> &'static [World] {
-    static STATES: [OnceLock<Vec<World>>; 2] = [OnceLock::new(), OnceLock::new()];
+pub(crate) fn states_on(backend: Backend) -> &'static [MaintainedSite] {
+    static STATES: [OnceLock<Vec<MaintainedSite>>; 2] = [OnceLock::new(), OnceLock::new()];
     STATES[backend as usize].get_or_init(|| {
-        let mut world = World::on(backend);
+        let mut world = MaintainedSite::on(backend);
         let mut states = vec![world.clone()];
         while !world.is_at_its_end() {
             assert!(states.len() < 100, "no end");
@@ -43,6 +43,39 @@ fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do(
     for call in ["UpdateClusterLayout", "ApplyClusterLayout", "ClusterLayoutSkipDeadNodes"] {
         assert_eq!(names.iter().filter(|one| **one == call).count(), 1, "{call}: {names:?}");
     }
+}
+
+/// Each reconcile that reports `SafeToService` is also compared with the model, as in every test of this site.
+#[rstest]
+fn no_block_is_lost_from_the_proof_to_the_refill_although_the_held_member_had_the_only_copy(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    let mut world = MaintainedSite::unproven(backend);
+    let others = [id(0x11), id(0x22)];
+    // Block files have vanished, which only a blocks repair finds.
+    for other in others {
+        world.kube.storage.node_mut(other).blocks &= !1;
+    }
+    for _ in 0..3 {
+        world.turn();
+    }
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
+    assert_eq!(others.map(|other| world.kube.storage.lacked_by(other)), [1, 1]);
+    world.turn_to(ServicePhase::OutOfService);
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "SafeToService");
+
+    // A client writes, the disk is wiped, and the hold is released.
+    world.kube.storage.write();
+    let wiped = world.kube.storage.node_mut(old());
+    (wiped.items, wiped.blocks) = (0, 0);
+    world.turn_to(ServicePhase::Applying);
+    assert_eq!((world.goal, world.kube.storage.lacked_by(id(NEW))), (Goal::Replaced, 0b1111));
+    world.finish(&"replaced");
+    assert_ne!(world.kube.storage.lacked_by(id(NEW)), 0, "the refill outlasts the replacement");
+
+    world.prove();
+    assert_eq!(world.kube.storage.acknowledged, 0b1111);
+    assert_eq!([others[0], others[1], id(NEW)].map(|node| world.kube.storage.lacked_by(node)), [0; 3]);
 }
 
 #[rstest]
@@ -96,18 +129,20 @@ fn a_second_machine_that_fails_after_any_reconcile_loses_nothing_and_the_scenari
 fn a_disk_that_was_safe_is_not_while_another_member_lacks_a_block_that_is_needed(
     #[values(Backend::Pool, Backend::Claims)] backend: Backend,
 ) {
-    let safe = |world: &World| world.reported(ConditionType::NodeLocalOutOfService).0 == "SafeToService";
+    let safe =
+        |world: &MaintainedSite| world.reported(ConditionType::NodeLocalOutOfService).0 == "SafeToService";
     let mut world = states_on(backend).iter().find(|world| safe(world)).unwrap().clone();
     world.admin_is_idle = true;
-    let other = crate::site::tests::world::id(0x11);
-    // What was deleted waits for the member that is off, and is no loss.
-    for (references, expected) in [(0, "SafeToService"), (1, "WaitingForCopies")] {
-        world.garage.in_error.insert(other, references);
+    let other = id(0x11);
+    // The deletion of a block waits for the stopped member, which is no loss.
+    for (deletions, errored, expected) in [(1, 0, "SafeToService"), (0, 1, "WaitingForCopies")] {
+        let node = world.kube.storage.node_mut(other);
+        (node.deletions, node.errored) = (deletions, errored);
         world.turn();
         let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
         assert_eq!(reason, expected, "{message}");
     }
-    world.garage.in_error.clear();
+    world.kube.storage.node_mut(other).errored = 0;
     world.turn();
     assert!(!safe(&world), "the list empties on a retry while the block is still missing");
     world.advance(1500);
@@ -138,18 +173,11 @@ fn fields_that_are_deprecated_as_never_populated_never_are() {
 fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata(
     #[values(Backend::Pool, Backend::Claims)] backend: Backend,
 ) {
-    let mut world = World::on(backend);
+    let mut world = MaintainedSite::on(backend);
     world.turn_to(ServicePhase::OutOfService);
     world.admin_is_idle = true;
     assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "SafeToService");
-    let since = world.service().unwrap().started_at.unwrap();
-    world.databases = vec![DatabaseRecord {
-        node_id: world.kube.running().into_iter().next().unwrap().1,
-        intact: None,
-        data_used: None,
-        latest: None,
-        suspected_loss: Some(SuspectedLoss { sign: LossSign::Shrunk, since, seen: DatabaseState::default() }),
-    }];
+    world.kube.storage.node_mut(id(0x11)).items = 0;
     world.turn();
     let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert!(

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::super::requests::spent;
 use super::super::*;
-use super::world::{MEMBER, NEW, World, old};
+use super::world::{MEMBER, MaintainedSite, NEW, old};
 use crate::act::Kind;
 use crate::site::tests::world::{NAME, World as Kube, id};
 
@@ -64,14 +64,14 @@ fn a_hold_of_a_disk_with_data_continues_when_the_cluster_is_recreated() {
 
 #[test]
 fn a_member_is_held_while_the_request_of_a_completed_replacement_stays_in_git() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.finish(&"replaced");
     let request = format!("{MEMBER}/{}", old());
     world.admin_is_idle = true;
     world.annotate(REPLACE_IDENTITY, Some(&request));
     world.turn();
     assert_eq!(world.reported(ConditionType::NodeLocalIdentityReplaced).0, "Replaced");
-    world.proven = Some(world.garage.newest().version);
+    world.prove();
     world.annotate(OUT_OF_SERVICE, Some("fast/kn-2"));
     world.turn_to(Phase::OutOfService);
     let (reason, message) = world.reported(ConditionType::NodeLocalIdentityReplaced);

@@ -4,7 +4,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::super::*;
-use super::world::{MEMBER, NEW, SERVICED, World, old};
+use super::world::{MEMBER, MaintainedSite, NEW, SERVICED, old};
 use crate::act::Kind;
 use crate::site::tests::world::{Disk, NAME, id};
 use crate::testing::fixtures::faults::{Fault, sampled};
@@ -17,7 +17,7 @@ fn request() -> String {
     format!("{MEMBER}/{}", old())
 }
 
-fn add(world: &mut World, name: &str, identity: u8) {
+fn add(world: &mut MaintainedSite, name: &str, identity: u8) {
     let node = json!({"apiVersion": "v1", "kind": "Node",
         "metadata": {"name": name, "uid": format!("node-{name}-{identity}"), "labels": {"disk": "fast"}}});
     world.kube.put(Kind::Node, node);
@@ -25,7 +25,7 @@ fn add(world: &mut World, name: &str, identity: u8) {
 }
 
 /// The Pods of a Node go with it.
-fn remove(world: &mut World, name: &str) {
+fn remove(world: &mut MaintainedSite, name: &str) {
     world.kube.disks.remove(name);
     world.kube.objects.retain(|target, _| {
         !(target.kind == Kind::Node && target.name == name
@@ -34,8 +34,8 @@ fn remove(world: &mut World, name: &str) {
 }
 
 /// The machine is gone with its Node, and somebody added others.
-fn gone(successors: &[(&str, u8)]) -> World {
-    let mut world = World::new();
+fn gone(successors: &[(&str, u8)]) -> MaintainedSite {
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     remove(&mut world, SERVICED);
     for (name, identity) in successors {
@@ -45,14 +45,14 @@ fn gone(successors: &[(&str, u8)]) -> World {
     world
 }
 
-fn turn(world: &mut World, states: u32) {
+fn turn(world: &mut MaintainedSite, states: u32) {
     for _ in 0..states {
         world.turn();
     }
 }
 
 /// Nothing is left of the old member, the new one has its records, and it can be held.
-fn assert_taken_over(world: &mut World, about: &dyn std::fmt::Debug) {
+fn assert_taken_over(world: &mut MaintainedSite, about: &dyn std::fmt::Debug) {
     for _ in 0..40 {
         if world.phase() == Some(Phase::Completed) {
             break;
@@ -87,7 +87,7 @@ fn the_only_member_without_a_role_takes_over_that_of_a_machine_that_is_gone_and_
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     assert_taken_over(&mut world, &"calm");
     // The request stays in Git.
-    world.proven = Some(world.garage.newest().version);
+    world.prove();
     world.annotate(OUT_OF_SERVICE, Some("fast/kn-4"));
     turn(&mut world, 12);
     let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
@@ -211,7 +211,7 @@ fn a_machine_that_comes_back_while_its_role_is_given_away_changes_nothing() {
 /// Its Node was kept and only lost its labels: what the pools wrote there goes with the member.
 #[test]
 fn a_node_that_is_only_selected_no_longer_is_cleared_of_its_member() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     world.off = Some(SERVICED.to_owned());
     world.kube.edit(Kind::Node, SERVICED, |node| {
@@ -232,7 +232,7 @@ fn a_node_that_is_only_selected_no_longer_is_cleared_of_its_member() {
 /// The disk was swapped under a hold, and then the machine died for good.
 #[test]
 fn a_member_that_was_held_when_its_machine_died_is_succeeded_too() {
-    let mut world = World::new();
+    let mut world = MaintainedSite::new();
     world.admin_is_idle = true;
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);

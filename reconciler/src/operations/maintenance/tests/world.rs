@@ -1,23 +1,17 @@
-//! A three-node site with its Kubernetes objects and Garage processes, and the reconciler running against both.
+//! The simulated site with an administrator who swaps a disk, a layout that travels by gossip, and writes that can fail.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
-use holdfast_crds::reports::conditions::FullyReplicatedReason;
-use holdfast_crds::reports::databases::DatabaseRecord;
-use holdfast_crds::reports::status::{Redundancy, Verification};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::{Value, json};
 
 use super::super::*;
 use crate::act::Kind;
-use crate::decision::Decision;
 use crate::observe::Observation;
-use crate::operations::proof;
 use crate::site::tests::world::{NAME, World as Kube, id};
-use crate::status::plan as plan_status;
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 
@@ -44,33 +38,29 @@ pub(crate) fn old() -> NodeId {
 
 /// What an administrator waits for next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Wish {
-    /// To be told that the disk may be touched.
+pub(crate) enum Goal {
+    /// The report that the disk may be wiped.
     Safe,
-    /// To be told which identity came back.
+    /// The report that the member has returned with another identity.
     Named,
-    /// That the identity is replaced.
+    /// The end of the replacement.
     Replaced,
-    /// That nothing is left to do.
+    /// Nothing more.
     Done,
 }
 
 #[derive(Clone)]
-pub(crate) struct World {
+pub(crate) struct MaintainedSite {
     pub backend: Backend,
     pub kube: Kube,
+    /// The layout as each process knows it. It takes the place of `kube.layout`.
     pub garage: Garage,
-    pub now: i64,
-    /// The layout version on which every object was found on every node.
-    pub proven: Option<u64>,
-    /// What the proof has recorded of the nodes' databases.
-    pub databases: Vec<DatabaseRecord>,
-    pub wish: Wish,
+    pub goal: Goal,
     /// The test stopped a second node, so the operator is not responsible for the quorum.
     pub second_failure: bool,
     /// The Kubernetes Node is off, and its kubelet with it.
     pub off: Option<String>,
-    /// The administrator does nothing for now.
+    /// The administrator does not react to the conditions.
     pub admin_is_idle: bool,
     /// The Pods that the watch saw end.
     pub ended: Vec<String>,
@@ -78,44 +68,45 @@ pub(crate) struct World {
     seen: BTreeMap<NodeId, i64>,
 }
 
-fn time(now: i64) -> jiff::Timestamp {
-    jiff::Timestamp::from_second(1_800_000_000 + now).unwrap()
-}
-
-impl World {
-    /// A settled, proven site on which nothing is asked for.
+impl MaintainedSite {
+    /// A proven site without a request.
     pub(crate) fn new() -> Self {
         Self::on(Backend::Pool)
     }
 
     pub(crate) fn on(backend: Backend) -> Self {
-        let kube = Kube::settled(backend == Backend::Claims);
+        Self::of(backend, Kube::proven(backend == Backend::Claims))
+    }
+
+    /// A site that has never run a proof.
+    pub(crate) fn unproven(backend: Backend) -> Self {
+        Self::of(backend, Kube::settled(backend == Backend::Claims))
+    }
+
+    fn of(backend: Backend, kube: Kube) -> Self {
         let ids: Vec<NodeId> = kube.running().into_iter().map(|(_, id)| id).collect();
         let garage = Garage::settled(kube.layout.version.0, &kube.layout.roles, &ids);
-        let proven = Some(kube.layout.version.0);
         let mut world = Self {
             backend,
             kube,
             garage,
-            now: 0,
-            proven,
-            databases: Vec::new(),
-            wish: Wish::Safe,
+            goal: Goal::Safe,
             second_failure: false,
             off: None,
             admin_is_idle: false,
             ended: Vec::new(),
             seen: BTreeMap::new(),
         };
-        world.heartbeats(-3600);
+        world.heartbeats(3600);
+        world.advance(0);
         world
     }
 
-    // ---- what is so
+    // ---- the state of the site
 
-    /// Kubelets report when something changed, which has been so since then, and every five minutes.
-    fn heartbeats(&mut self, since: i64) {
-        let (off, now) = (self.off.clone(), time(self.now));
+    /// Kubelets report each change, dated `ago` seconds back, and send a heartbeat every five minutes.
+    fn heartbeats(&mut self, ago: i64) {
+        let (off, now) = (self.off.clone(), self.kube.now());
         for (name, node) in self.kube.map::<Node>(Kind::Node) {
             let wanted = if off.as_ref() == Some(&name) { "Unknown" } else { "True" };
             let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
@@ -125,7 +116,8 @@ impl World {
                 continue;
             }
             let changed = ready.and_then(|condition| condition.last_transition_time.as_ref());
-            let changed = changed.map_or_else(|| time(since), |at| at.0).to_string();
+            let changed =
+                changed.map_or_else(|| now - jiff::SignedDuration::from_secs(ago), |at| at.0).to_string();
             self.kube.edit(Kind::Node, &name, |node| {
                 node["status"]["conditions"] = json!([{"type": "Ready", "status": wanted,
                     "lastHeartbeatTime": now.to_string(), "lastTransitionTime": changed}]);
@@ -133,11 +125,11 @@ impl World {
         }
     }
 
-    /// Time goes on: kubelets and controllers, processes, gossip.
+    /// Lets time pass. Then kubelets and controllers act, processes start and stop, and the nodes gossip.
     pub(crate) fn advance(&mut self, seconds: i64) {
-        self.now += seconds;
-        self.heartbeats(self.now);
-        // A Pod of a machine that is off stays as it is: nobody there confirms its end.
+        self.kube.storage.advance(seconds);
+        self.heartbeats(0);
+        // The Pod of a machine that is off remains, because no kubelet confirms its termination.
         if self.off.as_deref() != Some(SERVICED) {
             self.kube.controllers();
         }
@@ -153,10 +145,7 @@ impl World {
         let running = running.into_iter().map(|(_, id)| id).collect();
         self.garage.up = running;
         self.garage.tick();
-        let known = self.garage.newest();
-        if !known.roles.keys().all(|id| self.garage.up.contains(id)) || self.proven != Some(known.version) {
-            self.proven = None;
-        }
+        self.kube.storage.follow(&self.garage.newest().roles.keys().copied().collect(), &self.garage.up);
         assert!(self.second_failure || self.garage.serves(), "the site lost its quorum");
     }
 
@@ -224,14 +213,14 @@ impl World {
         });
     }
 
-    /// Puts what the script wants into the two annotations.
-    pub(crate) fn annotations_of_the_wish(&mut self) {
+    /// Sets the two annotations that the current goal needs.
+    pub(crate) fn annotate_for_goal(&mut self) {
         let member = self.member(SERVICED);
         let replace = format!("{member}/{}", old());
-        let wanted = match self.wish {
-            Wish::Safe => [Some(member.as_str()), None],
-            Wish::Named | Wish::Done => [None, None],
-            Wish::Replaced => [None, Some(replace.as_str())],
+        let wanted = match self.goal {
+            Goal::Safe => [Some(member.as_str()), None],
+            Goal::Named | Goal::Done => [None, None],
+            Goal::Replaced => [None, Some(replace.as_str())],
         };
         let have = self.cluster()["metadata"]["annotations"].clone();
         for (key, wanted) in [OUT_OF_SERVICE, REPLACE_IDENTITY].into_iter().zip(wanted) {
@@ -249,53 +238,50 @@ impl World {
         let (hold, _) = self.reported(ConditionType::NodeLocalOutOfService);
         let (replaced, why) = self.reported(ConditionType::NodeLocalIdentityReplaced);
         let (pools, wanted) = self.reported(ConditionType::NodeLocalPoolsReady);
-        // The record of a replacement that is done goes with the next request, and the refusal says it then.
+        // The next request removes the record of a completed replacement. Its refusal then names the new identity.
         let current = format!("the current identity is {}", id(NEW).short());
-        match self.wish {
-            Wish::Safe if hold == "SafeToService" => {
+        match self.goal {
+            Goal::Safe if hold == "SafeToService" => {
                 self.kube.disks.get_mut(SERVICED).unwrap().id = id(NEW);
                 for volume in ["metadata", "data"] {
                     self.kube.remove(Kind::PersistentVolumeClaim, &format!("{volume}-{ON_CLAIMS}-0"));
                 }
-                self.wish = Wish::Named;
+                self.goal = Goal::Named;
             }
-            Wish::Safe if hold == "WaitingForProof" => self.proven = Some(self.garage.newest().version),
-            Wish::Named if hold == "DifferentIdentity" => self.wish = Wish::Replaced,
-            Wish::Named if pools == "WaitingForReplacement" && wanted.contains(&self.member(SERVICED)) => {
-                self.wish = Wish::Replaced;
+            Goal::Safe if hold == "WaitingForProof" && self.kube.proof_interval().is_none() => {
+                self.kube.request_proof()
             }
-            Wish::Replaced
+            Goal::Named if hold == "DifferentIdentity" => self.goal = Goal::Replaced,
+            Goal::Named if pools == "WaitingForReplacement" && wanted.contains(&self.member(SERVICED)) => {
+                self.goal = Goal::Replaced;
+            }
+            Goal::Replaced
                 if ["Replaced", "Spent"].contains(&replaced.as_str()) || why.contains(&current) =>
             {
-                self.wish = Wish::Done;
+                self.goal = Goal::Done;
             }
             _ => {}
         }
-        self.annotations_of_the_wish();
+        self.annotate_for_goal();
     }
 
-    // ---- what the reconciler does
-
-    fn proof(&self) -> proof::ProofDecision {
-        let verification =
-            Verification { layout_version: self.proven.map(LayoutVersion), ..Verification::default() };
-        let condition = match self.proven {
-            Some(_) => Condition::yes(FullyReplicatedReason::Verified, String::new()),
-            None => Condition::unknown(FullyReplicatedReason::NotVerified, String::new()),
-        };
-        proof::ProofDecision {
-            redundancy: Some(Redundancy {
-                verification: Some(verification),
-                databases: self.databases.clone(),
-                ..Redundancy::default()
-            }),
-            condition: Some(condition),
-            actions: Vec::new(),
-            made_up_after: 1400,
-        }
+    /// Requests a proof, and takes turns until it is complete.
+    pub(crate) fn prove(&mut self) {
+        self.kube.request_proof();
+        let is_complete = (0..60).any(|_| {
+            self.turn();
+            self.is_proven()
+        });
+        assert!(is_complete, "{:?}", self.reported(ConditionType::FullyReplicated));
     }
 
-    /// A write to Kubernetes: counted, and it may fail. Whether its answer says that it was done.
+    fn is_proven(&self) -> bool {
+        self.reported(ConditionType::FullyReplicated).0 == "Verified"
+    }
+
+    // ---- the reconciler
+
+    /// A write to Kubernetes, which is counted and may fail. Returns whether its response reports success.
     fn write(&mut self, name: &'static str, action: &Action) -> bool {
         let fault = self.garage.faults.next(name);
         if matches!(fault, Some(Fault::Before | Fault::Late)) {
@@ -313,16 +299,11 @@ impl World {
         }
         match action {
             Action::Event(_) => true,
+            Action::LaunchRepair { node, kind } => self.kube.storage.launch(*node, *kind),
             Action::Patch { target, .. }
             | Action::MergeStatus { target, .. }
             | Action::Delete { target, .. } => self.write(target.kind.as_str(), action),
-            // The hold wrote to it earlier in this reconcile, so the API server reports a conflict.
-            Action::Update(object)
-                if self.kube.objects[&object.target()]["metadata"]["resourceVersion"]
-                    != object.value["metadata"]["resourceVersion"] =>
-            {
-                false
-            }
+            _ if self.kube.is_conflict(action) => false,
             Action::Create(object) | Action::Update(object) => self.write(object.kind.as_str(), action),
             other => self.garage.perform(other).executed(),
         }
@@ -334,52 +315,39 @@ impl World {
         let raw = self.cluster().clone();
         let mut kubernetes = self.kube.kubernetes();
         kubernetes.ended_pods = Arc::new(self.ended.iter().cloned().collect());
-        let recorded =
-            self.service().and_then(|s| s.replacement?.layout_version).map(|v| v.0).max(self.proven);
+        let proven = kubernetes.cluster.verification().and_then(|it| it.layout_version);
+        let recorded = self.service().and_then(|it| it.replacement?.layout_version).max(proven);
+        let now = self.kube.now().as_second();
         let order: Vec<NodeId> = self.kube.running().into_iter().map(|(_, id)| id).collect();
-        let mut garage = self.garage.view(&order, recorded.map(LayoutVersion));
-        self.seen.extend(self.garage.up.iter().map(|id| (*id, self.now)));
+        let mut garage = self.garage.view(&order, recorded);
+        self.seen.extend(self.garage.up.iter().map(|id| (*id, now)));
         for (id, node) in garage.core.iter_mut().flat_map(|core| &mut core.nodes) {
             let seen = self.seen.get(id).filter(|_| !node.is_up);
-            node.last_seen_secs_ago = seen.map(|at| u64::try_from(self.now - at).unwrap());
+            node.last_seen_secs_ago = seen.map(|at| u64::try_from(now - at).unwrap());
         }
-        let mut scene = self.kube.scene(Observation { kubernetes, garage }, time(self.now));
-        scene.proof = Some(self.proof());
-        let Decision { plans, status: parts, .. } = self.kube.decide(&scene);
-        let decided = plans.maintenance;
-        assert!(
-            decided.checks.is_empty() || decided.actions.is_empty(),
-            "nothing is done before it was asked about"
-        );
-        self.check_conditions(&decided);
-        let due = plan_status(&raw["status"], &parts, Some(1), time(self.now));
-        if let Some(due) = due {
-            let version = raw["metadata"]["resourceVersion"].as_str().unwrap();
-            let namespace = raw["metadata"]["namespace"].as_str().unwrap();
-            if !self.write("status", &due.action(namespace, NAME, version)) {
-                return decided;
+        let scene = self.kube.scene_with(Observation { kubernetes, garage }, &self.kube.storage);
+        let decision = self.kube.decide(&scene);
+        let decided = &decision.plans.maintenance;
+        assert!(decided.checks.is_empty() || decided.actions.is_empty(), "an action precedes its dry run");
+        self.check_conditions(decided);
+        decision.execute(&scene, |action| {
+            let (is_of_maintenance, had_label) =
+                (decided.actions.contains(action), self.label(SERVICED).is_some());
+            if is_of_maintenance {
+                self.check_stop(action, &raw);
             }
-        }
-        if plans.is_evaluated {
-            for action in &decided.actions {
-                self.check_removal(action, &raw);
-                if !self.act(action) {
-                    break;
-                }
-                self.check();
-            }
-        }
-        for action in &plans.site.actions {
-            let before = self.label(SERVICED);
-            self.act(action);
-            let after = self.label(SERVICED);
-            assert!(before.is_none() || after.is_some(), "the pools took the label");
+            let is_executed = self.act(action);
+            assert!(
+                is_of_maintenance || !had_label || self.label(SERVICED).is_some(),
+                "the pools took the label"
+            );
             self.check();
-        }
-        decided
+            is_executed
+        });
+        decision.plans.maintenance
     }
 
-    // ---- what must never be
+    // ---- invariants
 
     fn check_conditions(&self, decided: &ServiceStep) {
         let reported = decided.out_of_service.as_ref();
@@ -389,12 +357,20 @@ impl World {
             assert!(!self.has_pod(node), "safe with its Pod");
             assert!(!self.garage.up.contains(&self.kube.disks[node].id), "safe and up");
             let hold = &self.cluster()["metadata"]["annotations"][OUT_OF_SERVICE];
-            assert_eq!(*hold, self.member(node), "safe, and nobody asks for it");
+            assert_eq!(*hold, self.member(node), "safe without a request");
+            for (_, other) in self.kube.disks.iter().filter(|(other, _)| *other != node) {
+                assert_eq!(
+                    self.kube.storage.lacked_by(other.id),
+                    0,
+                    "safe, but {} lacks data",
+                    other.id.short()
+                );
+            }
         }
     }
 
-    /// A hold takes the label only under its gate.
-    fn check_removal(&self, action: &Action, raw: &Value) {
+    /// A hold stops its member only if its preconditions are met.
+    fn check_stop(&self, action: &Action, raw: &Value) {
         let Action::Patch { target, patch, .. } = action else { return };
         let text = serde_json::to_string(patch).unwrap();
         let has_successor = self.service().is_some_and(|maintenance| maintenance.successor_node.is_some());
@@ -411,7 +387,7 @@ impl World {
         assert!(others.all(|(_, disk)| self.garage.up.contains(&disk.id)), "another member is down");
         let again = self.service().is_some_and(|maintenance| maintenance.activation_returns.is_some());
         let acknowledged = raw["metadata"]["annotations"][ACKNOWLEDGE_UNVERIFIED] == old().to_string();
-        assert!(again || acknowledged || self.proven.is_some(), "the label goes without a proof");
+        assert!(again || acknowledged || self.is_proven(), "the label goes without a proof");
     }
 
     pub(crate) fn check(&self) {
@@ -419,6 +395,7 @@ impl World {
             let (was, is) = (known.roles.contains_key(&old()), known.roles.contains_key(&id(NEW)));
             assert!(was != is, "never both, never neither: {}", node.short());
         }
+        assert_eq!(self.kube.storage.deleted_by_us, [], "a repair deleted a block");
         for (number, made) in &self.garage.made {
             assert_eq!(made.len(), 1, "version {number} was applied more than once");
         }
@@ -441,15 +418,15 @@ impl World {
     /// The administrator reacts, time advances, and one reconcile runs.
     pub(crate) fn turn(&mut self) -> ServiceStep {
         self.administrate();
-        self.advance(10);
+        self.advance(self.kube.proof_interval().unwrap_or(10));
         let decided = self.reconcile();
         self.check();
         decided
     }
 
-    /// Whether the administrator has all that was wished for and the service is over.
+    /// Whether the administrator has reached the last goal, and the replacement has ended.
     pub(crate) fn is_at_its_end(&self) -> bool {
-        self.wish == Wish::Done && self.phase() == Some(Phase::Completed)
+        self.goal == Goal::Done && self.phase() == Some(Phase::Completed)
     }
 
     /// Runs the scenario until nothing is left to do.
@@ -459,7 +436,7 @@ impl World {
             let before = self.garage.faults.made();
             self.turn();
             quiet =
-                if self.wish == Wish::Done && self.garage.faults.made() == before { quiet + 1 } else { 0 };
+                if self.goal == Goal::Done && self.garage.faults.made() == before { quiet + 1 } else { 0 };
             if quiet == 4 {
                 break;
             }
@@ -467,7 +444,7 @@ impl World {
         let state = || {
             format!(
                 "{about:?}: {:?} {:?}\n{:?}\n{:?}\n{:?}\n{:?}",
-                self.wish,
+                self.goal,
                 self.service(),
                 self.reported(ConditionType::NodeLocalOutOfService),
                 self.reported(ConditionType::NodeLocalIdentityReplaced),

@@ -1,17 +1,14 @@
 //! Removals together with the objects of a site.
 
 use holdfast_crds::names::annotation::node::DRAIN;
-use holdfast_crds::reports::conditions::FullyReplicatedReason;
-use holdfast_crds::reports::status::{Redundancy, Verification};
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::super::*;
-use super::world::at;
 use crate::act::Kind;
 use crate::operations::maintenance::Input;
-use crate::operations::{conflicts, proof, proof_input};
-use crate::testing::sim::pools::{NAME, World, id};
+use crate::operations::{conflicts, proof_input};
+use crate::testing::sim::pools::{NAME, World, id, now};
 
 const FOURTH: &str = "site-a-node-local-fast-kn-4";
 
@@ -21,39 +18,23 @@ fn four() -> World {
     world
 }
 
-/// One reconciliation of the removal under a proof that is True. Its record is stored and its actions are performed.
-fn reconcile(world: &mut World) -> Outcome {
-    let mut scene = world.scene(world.observe_views(), at(0).timestamp());
-    scene.proof = Some(verified(world));
-    let outcome = world.decide_and_store(&scene).plans.removal;
-    outcome.actions.iter().for_each(|action| world.perform(action));
-    outcome
+fn at(second: i64) -> Time {
+    Time::new(now()).plus_seconds(second)
 }
 
-fn verified(world: &World) -> proof::ProofDecision {
-    let verification = Verification {
-        layout_version: Some(world.layout.version),
-        started_at: Some(at(0)),
-        ..Verification::default()
-    };
-    proof::ProofDecision {
-        redundancy: Some(Redundancy { verification: Some(verification), ..Redundancy::default() }),
-        condition: Some(proof::Condition::yes(FullyReplicatedReason::Verified, String::new())),
-        actions: Vec::new(),
-        made_up_after: 0,
-    }
+fn reconcile(world: &mut World) -> Outcome {
+    world.reconcile(&world.scene()).plans.removal
 }
 
 fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
-    let observation = world.observe_views();
-    let (memory, settings) = (world.memory(&observation), world.settings.clone());
+    let scene = world.scene();
     let input = Input {
-        observation: &observation,
+        observation: &scene.observation,
         stored: &Value::Null,
         live: None,
-        memory: &memory,
-        settings: &settings,
-        proof: &verified(world),
+        memory: &scene.memory,
+        settings: &world.settings,
+        proof: &world.decide(&scene).plans.proof,
         dry_run: None,
     };
     decide(&input)
@@ -128,10 +109,13 @@ fn a_federated_member_without_a_role_needs_no_proof_only_if_it_never_had_one(
         cluster["spec"]["layoutManagement"]["siteRole"] = "Follower".into();
     });
     world.layout.roles.remove(&identity);
-    world.queues = queue.map(|queue| (identity, queue)).into_iter().collect();
     world.ledger.retain(|it| Some(it.entry.kind.as_str()) == kind);
     drain(&mut world, FOURTH, "true");
-    let current = reconcile(&mut world).record.unwrap().current.unwrap();
+    let mut scene = world.scene();
+    let workers = &mut scene.observation.garage.workers;
+    workers.remove(&identity);
+    workers.extend(queue.map(|queue| (identity, Ok(vec![World::resync(queue)]))));
+    let current = world.decide(&scene).plans.removal.record.unwrap().current.unwrap();
     assert_eq!(current.node_id.is_none(), is_unused);
 }
 
@@ -146,6 +130,9 @@ fn without_its_role(phase: &str) -> World {
         "member": "fast/kn-4", "garageNode": FOURTH, "nodeId": identity, "phase": phase, "since": at(0), "proofAfter": at(0),
     });
     world.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"]["memberRemoval"]["current"] = current);
+    if phase == "Stopping" {
+        world.prove();
+    }
     world
 }
 
@@ -216,8 +203,7 @@ fn a_removed_member_of_a_pool_stays_excluded_until_its_disks_are_declared_wiped(
 
 /// A site with a member on claims whose StatefulSet owns one of them, and that uses a claim of the user's.
 fn on_claims(when_scaled: &str, node_id: Option<NodeId>) -> World {
-    let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
-    world.settle();
+    let mut world = World::proven(false);
     let meta = |name: &str| json!({"name": name, "namespace": "objects", "uid": name, "labels": {"garage.rajsingh.info/node": "extra"}});
     let storage = json!({"metadata": {"size": "1Gi"}, "data": {"existingClaim": "own"}});
     let spec = json!({"clusterRef": {"name": NAME}, "zone": "z", "storage": storage});
@@ -232,7 +218,7 @@ fn on_claims(when_scaled: &str, node_id: Option<NodeId>) -> World {
         world.put(Kind::PersistentVolumeClaim, json!({"metadata": metadata}));
     }
     let current = json!({
-        "member": "extra", "garageNode": "extra", "nodeId": node_id, "phase": "Cleaning", "since": at(0), "proofAfter": at(0),
+        "member": "extra", "garageNode": "extra", "nodeId": node_id, "phase": "Cleaning", "since": at(0), "proofAfter": at(-3600),
     });
     world.edit(Kind::GarageCluster, NAME, |cluster| {
         cluster["spec"]["storage"]["pvcRetentionPolicy"] =
@@ -345,17 +331,17 @@ fn the_member_is_restarted_only_if_its_pod_can_return(#[case] spec: Value, #[cas
 
 #[test]
 fn a_garage_node_that_is_deleted_during_its_removal_is_reported_until_a_later_proof() {
-    let mut world = without_its_role("Moving");
-    world.objects.retain(|target, _| !(target.kind == Kind::GarageNode && target.name == FOURTH));
-    reconcile(&mut world);
-    let mut withdrawn_at = |second: i64| {
-        world.edit(Kind::GarageCluster, NAME, |cluster| {
-            cluster["status"]["memberRemoval"]["current"]["since"] = json!(at(second));
-        });
-        reason(&reconcile(&mut world))
+    // The site has a valid proof of the layout without the member.
+    let mut world = without_its_role("Stopping");
+    let started = world.kubernetes().cluster.verification().unwrap().started_at.unwrap();
+    world.remove(Kind::GarageNode, FOURTH);
+    let mut decide_with = |field: &str, value: Value| {
+        world.edit(Kind::GarageCluster, NAME, |it| it["status"]["memberRemoval"]["current"][field] = value);
+        reason(&world.decide_and_store(&world.scene()).plans.removal)
     };
-    // The proof started at second 0.
-    assert_eq!((withdrawn_at(1), withdrawn_at(-1)), (Some(Reason::Stalled), None));
+    decide_with("phase", json!("Moving"));
+    let reasons = [1, -1].map(|seconds| decide_with("since", json!(started.plus_seconds(seconds))));
+    assert_eq!(reasons, [Some(Reason::Stalled), None]);
 }
 
 #[test]

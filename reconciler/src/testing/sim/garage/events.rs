@@ -404,11 +404,7 @@ impl Garage {
         let mut new = Node::new(n, self.nodes[x].remote, true, self.now);
         new.started_at = self.now;
         self.nodes[x].storage = false;
-        for row in &mut self.seen {
-            row.push((true, NEVER, true));
-        }
-        self.seen.push(vec![(true, NEVER, true); n + 1]);
-        self.nodes.push(new);
+        self.add(new);
         for o in 0..n {
             self.seen[n][o].0 = self.nodes[o].alive == Alive::Up;
         }
