@@ -48,7 +48,8 @@ impl RpcSecretSite {
     /// Stores the record, and performs at most this many actions before the operator is killed.
     fn reconcile(&mut self, actions: usize) -> Decision {
         self.entropy += 1;
-        let mut scene = self.world.scene();
+        // The change does not depend on the nodes' reports, so no process of the model is started.
+        let mut scene = self.world.scene_with(self.world.observe(), &self.world.storage);
         (scene.keys, scene.entropy) = (self.keys.clone(), [self.entropy; 32]);
         let plans = self.world.decide_and_store(&scene).plans;
         let budgets = plans.site.actions.iter().filter(|it| it.name().contains("PodDisruptionBudget"));
@@ -235,7 +236,7 @@ fn after_a_long_outage_of_the_operator_the_keys_are_checked_again() {
     let mut site = RpcSecretSite::new(true);
     site.request(Some("one"));
     assert!(site.reconcile(0).is_open());
-    site.world.advance(3600);
+    site.world.storage.advance(3600);
     site.keys = Err("not listed".to_owned());
     assert_eq!(site.refusal().0, Reason::Waiting);
 }

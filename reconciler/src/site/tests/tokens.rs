@@ -33,6 +33,7 @@ impl TokenSite {
                 Self { world: if on_claims { World::on_claims(&NODES) } else { World::new(&NODES) } };
             site.set(METRICS, "example-metrics-token");
             site.edit(&json!({"admin": {"metricsTokenSecretRef": {"name": SOURCE, "key": METRICS}}}));
+            site.world.settle();
             assert_eq!(site.restarts(), 0);
             site.world
         });
@@ -67,17 +68,16 @@ impl TokenSite {
     fn decide(&mut self, observation: Observation) -> RolloutDecision {
         let mut scene = self.world.scene_of(observation);
         scene.timings.leaves = 0;
-        self.world.decide_and_store(&scene).plans.rollout.unwrap()
+        self.world.reconcile(&scene).plans.rollout.unwrap()
     }
 
     /// Reconciles after the longest wait for a restarted member to catch up.
     fn reconcile(&mut self) -> RolloutDecision {
         self.world.advance(720);
         let step = self.decide(self.world.observe());
-        if let Some(pod) = &step.delete {
-            self.world.remove(Kind::Pod, &pod.name);
+        if step.delete.is_some() {
+            self.world.settle();
         }
-        self.world.settle();
         step
     }
 
@@ -85,18 +85,22 @@ impl TokenSite {
         assert!((0..8).any(|_| self.reconcile().delete.is_some()), "no member restarts");
     }
 
-    /// Reconciles until the rollout has nothing left to do or to wait for, and counts the restarts.
+    /// Counts the restarts until three reconciles in a row change neither the rollout nor the wait for a restarted member.
     fn restarts(&mut self) -> usize {
+        let progress = |world: &World| {
+            let status = &world.get(Kind::GarageCluster, NAME).unwrap()["status"];
+            [status["memberRollout"].clone(), status["disruption"].clone()]
+        };
         let (mut restarts, mut unchanged) = (0, 0);
         for _ in 0..40 {
-            let before = self.world.version;
+            let before = progress(&self.world);
             restarts += usize::from(self.reconcile().delete.is_some());
-            unchanged = if self.world.version == before { unchanged + 1 } else { 0 };
-            if unchanged == 2 {
-                break;
+            unchanged = if progress(&self.world) == before { unchanged + 1 } else { 0 };
+            if unchanged == 3 {
+                return restarts;
             }
         }
-        restarts
+        panic!("the rollout does not end: {:?}", progress(&self.world));
     }
 
     fn reported(&mut self) -> Option<(Reason, String)> {
@@ -237,6 +241,7 @@ fn a_changed_token_waits_for_a_held_member() {
     site.world.held = holdfast_crds::ids::MemberName::on_claims(held);
     site.world.edit(Kind::StatefulSet, held, |set| set["spec"]["replicas"] = json!(0));
     site.patch(&json!({"metadata": {"annotations": {OUT_OF_SERVICE: held}}}));
+    site.world.settle();
     site.set(ADMIN, "second");
     assert_eq!(site.restarts(), 0);
     let (_, message) = site.reported().expect("the old token is not reported");
@@ -245,6 +250,7 @@ fn a_changed_token_waits_for_a_held_member() {
     site.patch(
         &json!({"metadata": {"annotations": {OUT_OF_SERVICE: null}}, "status": {"nodeLocalService": null}}),
     );
+    site.world.settle();
     assert_eq!((site.restarts(), site.reported()), (2, None));
 }
 

@@ -1,5 +1,6 @@
 //! An executable model of Garage, of the status write and of failures, and a simulator that drives
-//! [`crate::operations::proof::step`] through seeded schedules.
+//! [`crate::operations::proof::step`] through seeded schedules. [`pools::World`] adds Kubernetes to the same model, for whole
+//! reconciles.
 //!
 //! For tests only: it is compiled under `cfg(test)` or the feature `simulation`, never into the operator. The model
 //! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The

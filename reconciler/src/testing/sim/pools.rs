@@ -1,5 +1,5 @@
-//! A small world in memory: an API server's objects, the controllers that act on them, and Garage
-//! processes, so that a plan can be performed action by action and forgotten in between.
+//! The simulated site: an API server's objects, the controllers that act on them, and Garage processes. A plan can be performed
+//! one action at a time, with a restart of the operator in between.
 #![allow(missing_docs, clippy::unwrap_used, clippy::panic, clippy::missing_panics_doc)]
 
 use std::any::Any;
@@ -139,7 +139,7 @@ pub fn id(byte: u8) -> NodeId {
 }
 
 fn typed<T: DeserializeOwned>(value: &Value) -> Arc<T> {
-    Arc::new(serde_json::from_value(value.clone()).unwrap())
+    Arc::new(T::deserialize(value).unwrap())
 }
 
 impl World {
@@ -196,8 +196,8 @@ impl World {
     pub(crate) fn put(&mut self, kind: Kind, mut value: Value) {
         self.version += 1;
         value["metadata"]["resourceVersion"] = self.version.to_string().into();
-        let target = Object { kind, value: value.clone() }.target();
-        self.objects.insert(target, value);
+        let object = Object { kind, value };
+        self.objects.insert(object.target(), object.value);
     }
 
     pub fn of(&self, kind: Kind) -> Vec<&Value> {

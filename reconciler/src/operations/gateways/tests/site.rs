@@ -1,6 +1,7 @@
 //! A site of three members whose gateways start at once, and a Garage whose answers a test sets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
@@ -68,10 +69,14 @@ impl GatewaySite {
     }
 
     pub(crate) fn serving(replicas: usize) -> Self {
-        let mut site = Self::new(replicas);
-        assert_eq!(site.run(90), GatewayReason::Serving, "{:?}", site.last);
-        assert_eq!(site.endpoints(), replicas);
-        site
+        static SERVING: [OnceLock<GatewaySite>; 3] = [const { OnceLock::new() }; 3];
+        let build = || {
+            let mut site = Self::new(replicas);
+            assert_eq!(site.run(90), GatewayReason::Serving, "{:?}", site.last);
+            assert_eq!(site.endpoints(), replicas);
+            site
+        };
+        SERVING[replicas - 1].get_or_init(build).clone()
     }
 
     pub(crate) fn edit(&mut self, spec: &Value) {

@@ -86,7 +86,7 @@ fn whichever_write_or_call_fails_and_however_the_whole_scenario_ends_well(
     let states = states_on(backend);
     let names = &states.last().unwrap().garage.faults.names;
     let cases = names.iter().enumerate().flat_map(|(at, name)| {
-        // A server answers late or does nothing; a Garage that hangs may do it late.
+        // Only a call to Garage can take effect after it has timed out.
         let faults = if name.contains("Cluster") && *name != "GarageCluster" {
             [Some(Fault::Before), Some(Fault::After), Some(Fault::Late)]
         } else {

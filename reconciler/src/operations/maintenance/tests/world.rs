@@ -15,7 +15,7 @@ use crate::site::tests::world::{NAME, World as Kube, id};
 use crate::testing::fixtures::faults::Fault;
 use crate::testing::fixtures::layout::Garage;
 
-/// The machine that is serviced, and the two that stay.
+/// The machine under maintenance, and the other two.
 pub(crate) const SERVICED: &str = "kn-3";
 pub(crate) const MEMBER: &str = "fast/kn-3";
 pub(crate) const STAYS: [&str; 2] = ["kn-1", "kn-2"];
@@ -62,9 +62,9 @@ pub(crate) struct MaintainedSite {
     pub off: Option<String>,
     /// The administrator does not react to the conditions.
     pub admin_is_idle: bool,
-    /// The Pods that the watch saw end.
+    /// The Pods whose termination the watch has observed.
     pub ended: Vec<String>,
-    /// When each process was up last.
+    /// When each process was last up.
     seen: BTreeMap<NodeId, i64>,
 }
 
@@ -339,7 +339,7 @@ impl MaintainedSite {
             let is_executed = self.act(action);
             assert!(
                 is_of_maintenance || !had_label || self.label(SERVICED).is_some(),
-                "the pools took the label"
+                "another planner than the hold stopped the member"
             );
             self.check();
             is_executed
@@ -382,12 +382,15 @@ impl MaintainedSite {
             _ => return,
         };
         let asked = self.member(&stopped);
-        assert_eq!(raw["metadata"]["annotations"][OUT_OF_SERVICE], asked, "nobody asked for it");
+        assert_eq!(
+            raw["metadata"]["annotations"][OUT_OF_SERVICE], asked,
+            "a member is stopped without a request"
+        );
         let mut others = self.kube.disks.iter().filter(|(node, _)| **node != stopped);
         assert!(others.all(|(_, disk)| self.garage.up.contains(&disk.id)), "another member is down");
         let again = self.service().is_some_and(|maintenance| maintenance.activation_returns.is_some());
         let acknowledged = raw["metadata"]["annotations"][ACKNOWLEDGE_UNVERIFIED] == old().to_string();
-        assert!(again || acknowledged || self.is_proven(), "the label goes without a proof");
+        assert!(again || acknowledged || self.is_proven(), "a member is stopped without a proof");
     }
 
     pub(crate) fn check(&self) {
@@ -404,7 +407,7 @@ impl MaintainedSite {
         assert!(self.garage.skipped.iter().all(meant), "another node was skipped");
     }
 
-    /// Turns until a phase is reached.
+    /// Takes turns until the hold or the replacement is in this phase.
     pub(crate) fn turn_to(&mut self, phase: Phase) {
         for _ in 0..60 {
             if self.phase() == Some(phase) {
