@@ -14,7 +14,7 @@
 //!          what the other sites report                            federation   only on a federated site
 //!          all of it, as data                                     observe      and the facts derived from it
 //!            |
-//! decide   one pure function, which calls the planners below      decision     or returns what must be read first
+//! decide   pure functions, which call the planners below          decision     or returns what must be read first
 //!          what the site's members need                           site_plan    calls the next two in order
 //!            what every site has                                  site         Secrets, configuration, layout, refill speed
 //!            how a member runs                                    backend      node-local pools, claims
@@ -34,7 +34,7 @@
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
 //!            |
-//! act      maintenance, rollout, members, then one repair         act          actions are data, performed in one place
+//! act      one ordered list, from maintenance to the ledger       act          actions are data, and one executor performs them
 //! ```
 //!
 //! `caches` and `load` are in [`site_objects`], `lease` is in [`controller_runtime`], and the operations are in [`operations`].

@@ -20,7 +20,7 @@ use crate::operations::rollout;
 use crate::site::desired::model::Site;
 use crate::site::desired::spec;
 use crate::site::members::{last_run, removed};
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 use crate::site::recovery::Recovery;
 use crate::site::report::{condition, node_status, snapshot_status, status};
 use crate::site::resources::secrets::{self, Ready};
@@ -137,7 +137,7 @@ fn plan(
     planner.layout(writeback, &mut step, &mut problems);
     clients::plan(&members.roster, input, now, &mut step, &mut problems);
     planner.status(&mut step, problems);
-    node_status::plan(&declared.site, &members.roster, input, &refills, now, &mut step.actions);
+    node_status::plan(&members.roster, input, &refills, now, &mut step.actions);
     planner.ownership(&mut step);
     Ok(step)
 }
@@ -276,30 +276,38 @@ impl<'a> Planner<'a> {
         if self.declared.withheld(view).is_none() && self.may_change() {
             step.left_behind = &OF_THE_FULL_OPERATOR;
         }
-        let condition = self.condition(problems);
+        let warnings = self.warnings(problems.is_empty());
+        let (condition, details) = condition::from_problems(problems, warnings, roster.all.len());
         let mut status = status::fill(site, roster, input, &condition, self.cluster, self.now);
         self.declared.fill_status(view, &mut status.fields);
         step.status = Some(status);
-        step.condition = Some(condition);
+        (step.condition, step.details) = (Some(condition), details);
     }
 
-    /// `NodeLocalPoolsReady`, with its remarks in the order in which they are shown.
-    fn condition(&self, problems: Vec<Problem>) -> Condition {
+    /// What is wrong but stops no member, in the order in which it is shown. The less urgent ones wait until there is no problem.
+    fn warnings(&self, is_converged: bool) -> Vec<String> {
         let (site, roster, observation) = (&self.declared.site, &self.members.roster, self.input.observation);
-        let mut condition = condition::from_problems(problems, roster.all.len());
-        foreign_service::note(&mut condition, &observation.kubernetes);
-        condition::note_untested(&mut condition, &observation.garage);
-        condition::note_outdated(&mut condition, roster);
-        lifecycle_guard::note(&mut condition, site, roster, self.input, self.now);
-        upgrade::note(&mut condition, roster, &observation.kubernetes);
-        snapshot_status::note(&mut condition, site, roster, observation);
-        self.members.note(&mut condition);
-        condition::note_small(&mut condition, roster, &observation.garage);
-        removed::note(&mut condition, &observation.kubernetes);
-        condition::note_apart(&mut condition, &self.apart);
-        condition::note_ignored(&mut condition, self.cluster.annotations());
-        disk_check::note(&mut condition, site, roster);
-        condition
+        let mut warnings = Vec::new();
+        foreign_service::note(&mut warnings, &observation.kubernetes);
+        condition::note_untested(&mut warnings, &observation.garage);
+        if is_converged {
+            condition::note_outdated(&mut warnings, roster);
+        }
+        lifecycle_guard::note(&mut warnings, site, roster, self.input, self.now);
+        if is_converged {
+            upgrade::note(&mut warnings, roster, &observation.kubernetes);
+            snapshot_status::note(&mut warnings, site, roster, observation);
+        }
+        self.members.note(&mut warnings);
+        if is_converged {
+            condition::note_small(&mut warnings, roster, &observation.garage);
+            removed::note(&mut warnings, &observation.kubernetes);
+            condition::note_apart(&mut warnings, &self.apart);
+            condition::note_ignored(&mut warnings, self.cluster.annotations());
+        }
+        condition::note_misspelled(&mut warnings, self.cluster.annotations());
+        disk_check::note(&mut warnings, site, roster);
+        warnings
     }
 
     /// Adopts the objects that another operator or an earlier GarageCluster left.
@@ -352,7 +360,7 @@ fn plan_secrets(
 /// A step that changes nothing and reports why.
 fn refused((reason, message): Refusal) -> SitePlan {
     SitePlan {
-        condition: Some(condition::from_problems(vec![Problem::new(reason, message)], 0)),
+        condition: Some(condition::from_problems(vec![Problem::new(reason, message)], Vec::new(), 0).0),
         rolling: Some(rollout::Pools::default()),
         ..SitePlan::default()
     }

@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 
 use super::postpone::TERMINATION_LOG;
-use holdfast_reconciler::operations::replace_disk::helper_pod::task::Task;
+use garage_holdfast::disks::Refusal;
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::{REFUSED, Task};
 
 /// Flags of `disk-task`.
 #[derive(Debug, clap::Args)]
@@ -29,5 +30,8 @@ pub(crate) fn main(args: &Args) -> ExitCode {
     if let Err(error) = log.and_then(|mut log| write!(log, "{text}")) {
         eprintln!("{TERMINATION_LOG}: {error}");
     }
-    if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => error.downcast::<Refusal>().map_or(ExitCode::FAILURE, |_| ExitCode::from(REFUSED)),
+    }
 }

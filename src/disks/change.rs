@@ -4,16 +4,21 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use holdfast_crds::stored::REFUSAL;
 use nix::sys::statvfs::statvfs;
 
 use super::read::{at, is_open};
-use holdfast_reconciler::operations::replace_disk::helper_pod::task::REFUSAL;
 
 pub(crate) const NODE_KEY: &str = "node_key";
 
+/// A check of a task has failed, for this reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{REFUSAL}{0}")]
+pub struct Refusal(String);
+
 /// Ends the task with this reason unless the condition holds.
 pub(crate) fn require(holds: bool, otherwise: impl std::fmt::Display) -> io::Result<()> {
-    if holds { Ok(()) } else { Err(io::Error::other(format!("{REFUSAL}{otherwise}"))) }
+    if holds { Ok(()) } else { Err(io::Error::other(Refusal(otherwise.to_string()))) }
 }
 
 /// The scheduler already keeps the Pod apart from Garage. So a lock that cannot be read, as in a damaged database, stops no repair.

@@ -9,6 +9,8 @@ mod prepare;
 pub mod read;
 mod restore;
 
+pub use change::Refusal;
+
 use std::io;
 
 use jiff::Timestamp;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::Failure;
 use crate::cli::{Cli, Command, Goal};
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::operations::withdraw;
 use crate::report::report;
 use crate::report::tests::{cluster, id, member};
@@ -45,7 +45,7 @@ fn service(name: &str, operation: &str, phase: &str) -> Value {
 }
 
 /// Three members of the same kind as `name`.
-fn site(name: &str, annotations: &Value, status: &Value) -> Site {
+fn site(name: &str, annotations: &Value, status: &Value) -> SiteView {
     let members = (1..=3).map(|n| {
         let mut node = json!(member(n));
         if name == ON_CLAIMS {
@@ -54,13 +54,14 @@ fn site(name: &str, annotations: &Value, status: &Value) -> Site {
         }
         serde_json::from_value(node).unwrap()
     });
-    Site::new(cluster(annotations, status), members.collect())
+    SiteView::new(cluster(annotations, status), members.collect())
 }
 
 /// A site with one condition that is about the member `name`.
-fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> Site {
+fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> SiteView {
     let mut status = json!({"conditions": [{"type": kind, "status": explain(kind, reason).unwrap().status, "reason": reason,
         "message": message, "lastTransitionTime": "2026-01-02T03:00:00Z"}]});
+    status["details"] = json!({"affectedMember": name});
     let mut annotations = json!({});
     match kind {
         "NodeLocalOutOfService" if ["Restoring", "DifferentIdentity"].contains(&reason) => {
@@ -119,7 +120,7 @@ fn every_command_in_a_next_step_is_complete_and_names_the_right_member() {
 }
 
 /// What the plugin and admission make of a command that changes the annotations of the site.
-fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
+fn plan(site: &SiteView, command: &str) -> Option<Result<Plan, Failure>> {
     let plan = match parse(command).unwrap().command {
         Command::Hold { of, unverified: true, .. } => request::hold_unverified(site, of.member()),
         Command::Hold { of, .. } => request::hold(site, of.member()),
@@ -320,7 +321,7 @@ fn no_next_step_advises_a_hold_or_a_replacement_that_the_factor_forbids() {
     let mut advised = 0;
     for (entry, name) in TABLE.iter().flat_map(|entry| [(entry, IN_A_POOL), (entry, ON_CLAIMS)]) {
         for factor in 1..=3 {
-            let with_factor = |mut site: Site| {
+            let with_factor = |mut site: SiteView| {
                 site.cluster.spec.replication = serde_json::from_value(json!({"factor": factor})).unwrap();
                 site
             };

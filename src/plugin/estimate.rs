@@ -9,7 +9,7 @@ use holdfast_reconciler::site_requests::notice::Notice;
 use holdfast_terminal::style::span;
 
 use crate::cli::Goal;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::request::running_proof;
 
 /// The blocks that a node scans in a second, and those that it then checks, in `docs/src/benchmarks.md`.
@@ -29,7 +29,7 @@ pub(crate) struct Proof {
 
 impl Proof {
     /// `last` is the duration of an earlier proof, which shows slow disks. A refill always waits for Garage's delayed checks.
-    pub(crate) fn of(site: &Site, last: Option<i64>, is_refill: bool) -> Self {
+    pub(crate) fn of(site: &SiteView, last: Option<i64>, is_refill: bool) -> Self {
         let (timings, status) = (Timings::default(), site.cluster.status.as_ref());
         let redundancy = status.and_then(|it| it.redundancy.as_ref());
         let counts = redundancy.iter().flat_map(|it| &it.databases).filter_map(|it| it.latest.as_ref());
@@ -69,7 +69,7 @@ impl Proof {
     }
 
     /// What is left of the proof that runs, or else a whole one.
-    pub(crate) fn left(self, site: &Site, now: Time) -> i64 {
+    pub(crate) fn left(self, site: &SiteView, now: Time) -> i64 {
         let rest =
             |of: i64, since: Option<Time>| (of - since.map_or(0, |it| now.seconds_since(it))).clamp(0, of);
         let running = running_proof(site);
@@ -95,18 +95,18 @@ impl Proof {
 }
 
 /// The longest RPC timeout that the members run with, or that the spec gives them, in seconds.
-fn rpc_timeout(site: &Site) -> i64 {
+fn rpc_timeout(site: &SiteView) -> i64 {
     let running = site.cluster.status.as_ref().and_then(|it| it.running_config.as_ref()?.rpc_timeout);
     let asked =
         site.cluster.spec.rpc_timeout().ok().flatten().and_then(|it| i64::try_from(it.as_secs()).ok());
     asked.unwrap_or(RpcTimeout::OF_GARAGE.seconds).max(running.map_or(0, RpcTimeout::longest))
 }
 
-fn quiet_period(site: &Site) -> i64 {
+fn quiet_period(site: &SiteView) -> i64 {
     Timings::default().quiet_period(rpc_timeout(site))
 }
 
-fn is_federated(site: &Site) -> bool {
+fn is_federated(site: &SiteView) -> bool {
     let nodes = site.cluster.status.as_ref().and_then(|it| it.redundancy.as_ref()?.storage_nodes);
     nodes.is_some_and(|it| it.remote > 0)
 }
@@ -117,7 +117,7 @@ pub(crate) fn about(seconds: i64) -> String {
 }
 
 /// The line that `wait` shows. The message of `DisruptionAllowed` has its own time.
-pub(crate) fn line(site: &Site, goal: Goal, now: Time) -> Option<String> {
+pub(crate) fn line(site: &SiteView, goal: Goal, now: Time) -> Option<String> {
     match goal {
         _ if site.notices.iter().any(Notice::is_stale) => None,
         Goal::Redundancy => {

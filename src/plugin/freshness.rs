@@ -7,7 +7,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use tokio::time::Instant;
 
 use crate::Failure;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operator::{LeaseName, Renewals, State, locate};
 use holdfast_reconciler::site_requests::machines::down_by_status;
 use holdfast_reconciler::site_requests::notice::{Notice, Reason};
@@ -34,7 +34,7 @@ impl<'a> Checker<'a> {
     }
 
     /// For `status`, which shows a site whatever can be read: a check that fails becomes a notice.
-    pub(crate) async fn annotate(&mut self, sites: &mut [Site]) {
+    pub(crate) async fn annotate(&mut self, sites: &mut [SiteView]) {
         let unchecked = |failure: Failure| Notice::new(Reason::NotChecked, unchecked(&failure));
         // Before the Lease, which takes seconds: Pods that change meanwhile would make a current status look outdated.
         for site in &mut *sites {
@@ -46,12 +46,13 @@ impl<'a> Checker<'a> {
         for site in sites {
             let operator = self.operator(site.namespace()).await;
             site.notices.extend(operator.unwrap_or_else(|failure| Some(unchecked(failure))));
+            site.notices.extend(Notice::of_older_operator(&site.cluster));
             site.notices.sort();
         }
     }
 
     /// A site that was read after its operator was checked. A check that cannot be made is a failure.
-    pub(crate) async fn site(&mut self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site(&mut self, name: &str) -> Result<SiteView, Failure> {
         Box::pin(self.site_or_advice(
             name,
             "Ask for the roles that 'Roles for users' in the manual lists for this command",
@@ -60,7 +61,7 @@ impl<'a> Checker<'a> {
     }
 
     /// The same for `wait`, which changes nothing and so can do without the check.
-    pub(crate) async fn site_to_wait_for(&mut self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site_to_wait_for(&mut self, name: &str) -> Result<SiteView, Failure> {
         Box::pin(
             self.site_or_advice(
                 name,
@@ -70,7 +71,7 @@ impl<'a> Checker<'a> {
         .await
     }
 
-    async fn site_or_advice(&mut self, name: &str, advice: &str) -> Result<Site, Failure> {
+    async fn site_or_advice(&mut self, name: &str, advice: &str) -> Result<SiteView, Failure> {
         let closed = |failure: Failure| {
             if failure.unavailable {
                 return failure;
@@ -87,7 +88,7 @@ impl<'a> Checker<'a> {
         let operator = operator.map_err(closed)?;
         site.machines = api.machines(&site).await.map_err(closed)?;
         site.notices = site.machines.notices(&site);
-        site.notices.extend(operator);
+        site.notices.extend(operator.into_iter().chain(Notice::of_older_operator(&site.cluster)));
         site.notices.sort();
         Ok(site)
     }
@@ -228,6 +229,19 @@ mod tests {
         assert!(end.code == code::TIMEOUT && end.what.contains("Node kn-1 is not Ready"), "{end:?}");
         let line = first_line(world).await;
         assert!(line.starts_with("objects/site-a: Node kn-1 of member fast/kn-1 is down"), "{line}");
+    }
+
+    #[tokio::test]
+    async fn a_status_without_details_is_reported_as_that_of_an_older_operator() {
+        let api = api(HEALTHY);
+        let mut reported = status("FullyReplicated", "True");
+        for expected in [vec![Reason::OlderOperator], vec![]] {
+            let mut sites = api.sites(Some("site-a"), false).await.unwrap();
+            sites[0].cluster.status = Some(serde_json::from_value(reported.clone()).unwrap());
+            Checker::new(&api, None).annotate(&mut sites).await;
+            assert_eq!(sites[0].notices.iter().map(|it| it.reason).collect::<Vec<_>>(), expected);
+            reported["details"] = json!({});
+        }
     }
 
     #[tokio::test]

@@ -201,7 +201,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Verify { of, content: true, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
             if !wait.wait || again || !content::is_running(&api.site(&cluster).await?.cluster) {
-                let plan = |site: &cluster::Site| content::request(site, again, now);
+                let plan = |site: &cluster::SiteView| content::request(site, again, now);
                 api.perform(&cluster, plan, false, Mode::of(dry_run, wait.wait)).await?;
             }
             wait::after_request(&api, &cluster, Goal::Content, &wait).await
@@ -210,7 +210,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
             // With --wait, a proof that is running is waited for instead of being refused.
             if !wait.wait || again || request::running_proof(&api.site(&cluster).await?).is_none() {
-                let plan = |site: &cluster::Site| request::verify(site, again, now);
+                let plan = |site: &cluster::SiteView| request::verify(site, again, now);
                 api.perform(&cluster, plan, false, Mode::of(dry_run, wait.wait)).await?;
             }
             wait::after_request(&api, &cluster, Goal::Redundancy, &wait).await

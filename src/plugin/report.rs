@@ -17,7 +17,7 @@ use holdfast_terminal::disks::Disks;
 use serde::Serialize;
 
 use crate::backend::claims::kept::{self, KeptVolume};
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::operations::replace_disk::{self, InProgress};
 use holdfast_reconciler::site_requests::advice;
 use holdfast_reconciler::site_requests::machines::PERMISSIONS;
@@ -159,8 +159,8 @@ pub(crate) struct Condition {
 }
 
 /// The complete report of each site. `buckets` is in the same order, or empty.
-pub(crate) fn of_sites(sites: &[Site], buckets: &[Buckets]) -> Vec<Report> {
-    let of_site = |(index, site): (usize, &Site)| Report {
+pub(crate) fn of_sites(sites: &[SiteView], buckets: &[Buckets]) -> Vec<Report> {
+    let of_site = |(index, site): (usize, &SiteView)| Report {
         buckets: buckets.get(index).cloned(),
         ..report(&site.cluster, &site.nodes).with(&site.notices).with_volumes(site)
     };
@@ -250,7 +250,7 @@ pub(crate) fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
 
 impl Report {
     /// Adds the kept volumes of its site.
-    pub(crate) fn with_volumes(mut self, site: &Site) -> Self {
+    pub(crate) fn with_volumes(mut self, site: &SiteView) -> Self {
         match &site.volumes {
             Ok(volumes) => self.kept_volumes = kept::of_site(site, volumes),
             Err(why) => self.kept_volumes_error = Some(why.clone()),

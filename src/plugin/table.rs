@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use crate::Failure;
 use crate::cli::Output;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::report::{Condition, Report, of_sites};
 use holdfast_reconciler::site_requests::notice::Notice;
 use holdfast_terminal::nodes::{node_table, or_dash};
@@ -20,7 +20,7 @@ use holdfast_terminal::style::{Cell, Style, columns, span};
 
 /// The text of `status`: the details of a single site, or one line for each of several.
 pub(crate) fn show(
-    sites: &[Site],
+    sites: &[SiteView],
     buckets: &[holdfast_terminal::buckets::Buckets],
     output: Option<Output>,
     named: bool,
@@ -293,8 +293,8 @@ mod tests {
         "2026-01-02T03:04:05Z".parse().unwrap()
     }
 
-    fn site(annotations: &Value, status: &Value) -> Site {
-        Site::new(cluster(annotations, status), vec![member(1), member(2), member(3)])
+    fn site(annotations: &Value, status: &Value) -> SiteView {
+        SiteView::new(cluster(annotations, status), vec![member(1), member(2), member(3)])
     }
 
     #[test]
@@ -420,7 +420,7 @@ Foreign=True Whatever (4m5s)
         // Before Garage ever answered, GarageNodes have no status.
         let mut fresh = member(1);
         fresh.status = None;
-        let sites = [Site::new(cluster(&json!({}), &json!({})), vec![fresh])];
+        let sites = [SiteView::new(cluster(&json!({}), &json!({})), vec![fresh])];
         let text = show(&sites, &[], None, false, Style::PLAIN, now()).unwrap();
         assert!(text.contains("not observed yet"), "{text}");
     }

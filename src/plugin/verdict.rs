@@ -4,10 +4,10 @@ use holdfast_crds::reports::conditions::{ConditionType, DisruptionReason};
 pub(crate) use holdfast_reconciler::site_requests::verdict::*;
 
 use crate::cli::Goal;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 
 /// Evaluates the site against the goal.
-pub(crate) fn evaluate(site: &Site, goal: Goal) -> Verdict {
+pub(crate) fn evaluate(site: &SiteView, goal: Goal) -> Verdict {
     if let Some(why) = barred(site) {
         return Verdict::Act(why);
     }
@@ -26,14 +26,14 @@ pub(crate) fn evaluate(site: &Site, goal: Goal) -> Verdict {
     }
 }
 
-fn next(site: &Site) -> Verdict {
+fn next(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     if cluster.spec.storage.is_none() || cluster.spec.connect_to.is_some() {
         return Verdict::Nothing(
             "this GarageCluster has no storage, so there is nothing to wait for".to_owned(),
         );
     }
-    match condition(cluster, ConditionType::DisruptionAllowed) {
+    match cluster.condition(ConditionType::DisruptionAllowed) {
         Some(c) if c.status == "True" => Verdict::Reached(words(c)),
         Some(c) if c.reason == DisruptionReason::NoSpareNode.as_str() => Verdict::Nothing(words(c)),
         c => not_yet(site, c),
@@ -51,7 +51,7 @@ mod tests {
     use crate::report::tests::{cluster, id, member, service};
 
     fn evaluate(cluster: &GarageCluster, goal: Goal) -> Verdict {
-        super::evaluate(&Site::new(cluster.clone(), Vec::new()), goal)
+        super::evaluate(&SiteView::new(cluster.clone(), Vec::new()), goal)
     }
 
     fn with(annotations: &Value, kind: &str, status: &str, reason: &str, rest: Value) -> GarageCluster {
@@ -157,7 +157,7 @@ mod tests {
                 node
             };
             super::evaluate(
-                &Site::new(cluster(&json!({}), &status), [1, 2, 10].map(node).into()),
+                &SiteView::new(cluster(&json!({}), &status), [1, 2, 10].map(node).into()),
                 Goal::Release,
             )
         };

@@ -6,7 +6,7 @@ use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
 
 use crate::cli::{Goal, WaitFlags};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::freshness::Checker;
 use crate::operations::federation::TurnRequest;
 use crate::operations::replace_disk::followed::Followed;
@@ -91,7 +91,7 @@ pub(crate) async fn after_request(
 fn poll(
     watch: &mut Watch,
     screen: &mut Screen,
-    site: Result<Site, Failure>,
+    site: Result<SiteView, Failure>,
     now: Duration,
 ) -> Option<Result<String, Failure>> {
     match site {
@@ -250,7 +250,14 @@ impl Watch {
 }
 
 /// What is shown while waiting.
-fn picture(site: &Site, goal: Goal, verdict: &Verdict, style: Style, live: bool, now: Timestamp) -> String {
+fn picture(
+    site: &SiteView,
+    goal: Goal,
+    verdict: &Verdict,
+    style: Style,
+    live: bool,
+    now: Timestamp,
+) -> String {
     let r = report(&site.cluster, &site.nodes);
     let title = format!("{}: {}", site.name(), verdict.message());
     if goal != Goal::Redundancy {
@@ -367,7 +374,7 @@ mod tests {
 
     #[test]
     fn a_log_gets_lines_that_change_only_with_the_state() {
-        let site = Site::new(cluster(&json!({}), &proving()), vec![member(1), member(2), member(3)]);
+        let site = SiteView::new(cluster(&json!({}), &proving()), vec![member(1), member(2), member(3)]);
         let verdict = evaluate(&site, Goal::Redundancy);
         let now = "2026-01-02T03:04:05Z".parse().unwrap();
         let text = picture(&site, Goal::Redundancy, &verdict, Style::PLAIN, false, now);

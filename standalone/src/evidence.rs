@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::operations::content::ContentProof;
+use holdfast_crds::reports::catch_up::QueueWatch;
 use holdfast_crds::reports::status::{Redundancy, Time};
 use holdfast_crds::resources::node::Refill;
-use holdfast_reconciler::operations::disruption::QueueWatch;
+
 use holdfast_reconciler::operations::proof::{Condition, PreviousCondition};
 use holdfast_terminal::progress::Fetched;
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,7 @@ impl StoredCondition {
             status: self.status.clone(),
             reason: self.reason.clone(),
             message: self.message.clone(),
+            summary: None,
             since: Some(self.since),
         }
     }

@@ -8,6 +8,7 @@ use holdfast_reconciler::act::{Action, CallFailure, Endpoints, GarageCalls as _}
 use holdfast_reconciler::controller_runtime::clock::{Clock, TOLERANCE};
 use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::observe::{Core, evaluate};
+use holdfast_reconciler::operations::disruption;
 use holdfast_reconciler::operations::last_check::may_launch;
 use holdfast_reconciler::operations::proof::{
     self, Busy, Condition, LaunchOutcome, Member, PodFacts, Settings, Site, Timings, after_launch,
@@ -109,7 +110,8 @@ impl Session {
         };
         let (garage, previous) = (&observation.garage, self.record.redundancy.as_ref());
         let step = if waits.end_early {
-            next.queues.get_or_insert_default().prove(
+            disruption::prove(
+                next.queues.get_or_insert_default(),
                 &site,
                 garage,
                 &observation.counters,

@@ -229,18 +229,3 @@ pub fn is_dns_subdomain(s: &str) -> bool {
 pub fn is_dns_label(s: &str) -> bool {
     s.len() <= 63 && is_label_chars(s)
 }
-
-/// Whether a text names this place, and not one whose name begins or ends the same.
-pub fn is_named_in(text: &str, place: &str) -> bool {
-    let inside = |c: char| c.is_ascii_alphanumeric() || c == '-';
-    text.match_indices(place).any(|(at, _)| {
-        let before = text[..at].chars().next_back();
-        let mut after = text[at + place.len()..].chars();
-        let goes_on = match after.next() {
-            // The end of a sentence, or the next part of a name.
-            Some('.') => after.next().is_some_and(inside),
-            other => other.is_some_and(inside),
-        };
-        !goes_on && !before.is_some_and(|c| inside(c) || c == '.')
-    })
-}

@@ -5,22 +5,27 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::operations::content::{self, ContentProof};
+use crate::operations::content::ContentProof;
 use crate::operations::factor::FactorChange;
-use crate::operations::rebuild::{self, MemberRebuild};
-use crate::operations::removal::{self, MemberRemoval};
+use crate::operations::rebuild::MemberRebuild;
+use crate::operations::removal::MemberRemoval;
 use crate::operations::replace_disk::KeptRecord;
-use crate::operations::rollout::{self, MemberRollout};
-use crate::operations::rpc_secret::{self, RpcSecretChange};
+use crate::operations::rollout::MemberRollout;
+use crate::operations::rpc_secret::RpcSecretChange;
 use crate::operations::transit::BlockTransit;
-use crate::reports::disruption::{self, Disruption};
-use crate::reports::health::{self, MemberHealth};
+use crate::reports::catch_up::CatchUpRecord;
+use crate::reports::conditions::ConditionType;
+use crate::reports::details::Details;
+use crate::reports::disruption::Disruption;
+use crate::reports::health::MemberHealth;
 use crate::reports::running::RunningConfig;
 use crate::reports::status::{NodeLocalService, Redundancy, SpentRequests, Time};
 use crate::resources::schema;
+use crate::resources::v1beta2::GarageCluster;
 use crate::storage::claims::GroupMember;
 use crate::stored::Inherited;
 use crate::text::units::Quantity;
@@ -96,12 +101,12 @@ pub struct GarageClusterStatus {
     /// The proof that every object is on every node that should hold it.
     pub redundancy: Option<Redundancy>,
     /// The current or last proof that reads the content of every block.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "content::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub content_proof: Option<ContentProof>,
     /// The current or last change of the replication factor.
     pub factor_change: Option<FactorChange>,
     /// The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "health::read")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "or_absent")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub member_health: Vec<MemberHealth>,
     /// The current or last hold or replacement of a pool member.
@@ -109,46 +114,38 @@ pub struct GarageClusterStatus {
     /// Requests that have no effect although their annotation may remain.
     pub spent_requests: Option<SpentRequests>,
     /// Whether every storage node has caught up on the writes that it missed while it was down.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "disruption::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub disruption: Option<Disruption>,
     /// The evidence for `spec.catchUp`. Its format is internal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     #[schemars(schema_with = "schema::object")]
-    pub catch_up: Option<Value>,
+    pub catch_up: Option<CatchUpRecord>,
     /// The generation and a digest of the last spec that can start a rollout.
     pub last_edit: Option<String>,
     /// The open operations, separated by commas. For display only.
     pub operation: Option<String>,
     /// The progress of a rollout to the pool members.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub member_rollout: Option<MemberRollout>,
     /// The current or last rolling rebuild of the members.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rebuild::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub member_rebuild: Option<MemberRebuild>,
     /// The PersistentVolumes whose claims a disk replacement has deleted, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::object")]
     pub kept_volumes: BTreeMap<String, KeptRecord>,
     /// The current or last change of the RPC secret.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rpc_secret::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub rpc_secret_change: Option<RpcSecretChange>,
     /// The sites of the federation, and their turn. Set only on a federated site.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::operations::federation::read"
-    )]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub federation: Option<crate::operations::federation::Federation>,
     /// The state of each gateway, and the roles that belong to them.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::operations::gateways::read"
-    )]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     #[schemars(schema_with = "crate::resources::schema::object")]
     pub gateways: Option<Box<crate::operations::gateways::Gateways>>,
     /// The removal of storage members.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub member_removal: Option<MemberRemoval>,
     /// The nodes that may still have blocks to hand over after a layout change.
     pub block_transit: Option<BlockTransit>,
@@ -160,6 +157,9 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::objects")]
     pub group_members: Vec<GroupMember>,
+    /// What the conditions say in words, as fields. An earlier release of the operator does not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
+    pub details: Option<Details>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
@@ -167,6 +167,14 @@ pub struct GarageClusterStatus {
     /// What the migration has recognized in the other fields. It is never stored.
     #[serde(skip)]
     pub inherited: Inherited,
+}
+
+/// A record that only a later release can read counts as absent, so that it does not make the whole cluster unreadable. Use it only where
+/// that is safe: a wait or a request that is still set starts again, a removal is ignored, and the rest is observed again.
+fn or_absent<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(serde_json::from_value(Value::deserialize(deserializer)?).unwrap_or_default())
 }
 
 /// Runs the migration, so that no reader of a GarageCluster can miss it.
@@ -324,9 +332,33 @@ impl GarageClusterStatus {
         }
     }
 
+    /// With other conditions, from which the migration is run again.
+    #[must_use]
+    pub fn with_conditions(self, conditions: Vec<Condition>) -> Self {
+        let status = Self { conditions, ..self };
+        Self { inherited: Inherited::read(&status), ..status }
+    }
+
     /// The condition of this type.
     pub fn condition(&self, condition_type: &str) -> Option<&Condition> {
         self.conditions.iter().find(|c| c.type_ == condition_type)
+    }
+}
+
+impl GarageCluster {
+    /// The stored condition of this type.
+    pub fn condition(&self, kind: ConditionType) -> Option<&Condition> {
+        self.status.as_ref()?.condition(kind.as_str())
+    }
+
+    /// Its reason.
+    pub fn reason(&self, kind: ConditionType) -> Option<&str> {
+        Some(&self.condition(kind)?.reason)
+    }
+
+    /// Whether it has this reason.
+    pub fn has_reason(&self, kind: ConditionType, reason: impl Into<&'static str>) -> bool {
+        self.reason(kind) == Some(reason.into())
     }
 }
 

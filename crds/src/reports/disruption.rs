@@ -63,15 +63,6 @@ pub enum DisruptionPhase {
     CaughtUp,
 }
 
-/// A record with an unknown shape is treated as absent, so that a value from another release does not make the whole object
-/// unreadable. All waits then restart.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Disruption>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

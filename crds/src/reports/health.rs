@@ -119,9 +119,3 @@ impl MemberHealth {
         self.last_corruption_at.filter(|at| now.seconds_since(*at) <= RECENT_CORRUPTION_DAYS * DAY)
     }
 }
-
-/// No action depends on these records, so a shape that this release does not know is read as no record.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<MemberHealth>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()).unwrap_or_default())
-}

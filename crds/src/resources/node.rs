@@ -255,6 +255,12 @@ pub struct GarageNodeStatus {
     pub refill: Option<Refill>,
     /// The node's automatic metadata snapshots. Unset until Garage has reported them.
     pub snapshots: Option<Snapshots>,
+    /// While the member gets a successor: `Provisioning`, `Syncing` or `Draining`.
+    pub cycle_phase: Option<String>,
+    /// The name of that successor.
+    pub cycle_sibling_name: Option<String>,
+    /// The identity of that successor.
+    pub cycle_sibling_node_id: Option<String>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

@@ -24,6 +24,13 @@ pub const DORMANT: &str =
     "an earlier release ignored publicEndpoint, network.rpcPublicAddr and external GarageNodes";
 /// How each release, including this one, says that a site waits for its admin token.
 pub const TOKEN_REQUIRED: &str = "spec.admin.adminTokenSecretRef is required";
+/// How a helper Pod's message begins if it has refused the disks. Up to `2be934a8`, its exit code did not tell that from a failure.
+pub const REFUSAL: &str = "Nothing was changed. ";
+
+/// The reason for a refusal, if this message of a helper Pod has one. The Pod can run the image of an earlier release.
+pub fn refusal(message: &str) -> Option<&str> {
+    message.split_once(REFUSAL).map(|(_, why)| why)
+}
 
 /// In `UnsupportedFields`, since `252dbfb`.
 const TOKEN_MISSING: &str = "spec.admin.adminTokenSecretRef is missing";

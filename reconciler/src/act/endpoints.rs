@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
-use super::{Action, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
+use super::{Action, Answer, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
 use crate::garage::{
     Client, Endpoint, Error, Http, Layout, LayoutParameters, Preview, ScrubCommand, StagedChange,
 };
@@ -24,6 +24,18 @@ impl Endpoints {
     /// Performs an action on Garage, with the checks that belong to it. An action on Kubernetes is not executed.
     pub async fn perform(&self, action: &Action) -> Outcome {
         super::garage::perform(action, self).await
+    }
+
+    pub(super) async fn save_layout(&self, node: NodeId) -> Result<Answer, CallFailure> {
+        Ok(self.at(Some(node))?.save_layout().await.map(|()| Answer::Done)?)
+    }
+
+    pub(super) async fn waive_sync(
+        &self,
+        at: Option<NodeId>,
+        version: LayoutVersion,
+    ) -> Result<Answer, CallFailure> {
+        Ok(self.at(at).or_else(|_| self.at(None))?.waive_sync(version).await.map(|()| Answer::Done)?)
     }
 
     fn client(&self, endpoint: &Endpoint) -> Client {

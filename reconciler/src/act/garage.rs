@@ -123,13 +123,7 @@ pub(crate) async fn perform<G: GarageCalls>(action: &Action, garage: &G) -> Outc
         Action::SetWorkerVariable { node, variable, value } => {
             done(garage.set_worker_variable(*node, variable, value).await)
         }
-        Action::Create(_)
-        | Action::Update(_)
-        | Action::Patch { .. }
-        | Action::MergeStatus { .. }
-        | Action::KeepAnnotations { .. }
-        | Action::Delete { .. }
-        | Action::Event(_) => Outcome::NotExecuted(Refusal::Garage("not a call to Garage".to_owned())),
+        _ => Outcome::NotExecuted(Refusal::Garage("not a change of its layout or its workers".to_owned())),
     }
 }
 

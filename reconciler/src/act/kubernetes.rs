@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{Answer, Event, FIELD_MANAGER, Kind, NewEvent, Object, Outcome, Refusal, Target};
 
-fn api(client: &Client, target: &Target) -> Api<DynamicObject> {
+pub(super) fn api(client: &Client, target: &Target) -> Api<DynamicObject> {
     let resource = target.kind.api_resource();
     match &target.namespace {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
@@ -22,7 +22,7 @@ fn post() -> PostParams {
 }
 
 /// An object's JSON as the client wants it.
-fn dynamic(object: &Object) -> Result<DynamicObject, Outcome> {
+pub(super) fn dynamic(object: &Object) -> Result<DynamicObject, Outcome> {
     serde_json::from_value(object.value.clone()).map_err(|error| {
         Outcome::NotExecuted(Refusal::Denied {
             target: object.target().to_string(),
@@ -42,7 +42,7 @@ fn stored(kind: Kind, object: DynamicObject) -> Outcome {
     }
 }
 
-fn denied(target: &Target, why: &str) -> Outcome {
+pub(super) fn denied(target: &Target, why: &str) -> Outcome {
     Outcome::NotExecuted(Refusal::Denied {
         target: target.to_string(),
         message: why.chars().take(512).collect(),
@@ -51,7 +51,7 @@ fn denied(target: &Target, why: &str) -> Outcome {
 
 /// Classifies an error by whether the write happened. The API server returns 4xx before it writes. After a 5xx or a broken
 /// connection, the outcome is unknown.
-fn failure(target: &Target, error: &Error) -> Outcome {
+pub(super) fn failure(target: &Target, error: &Error) -> Outcome {
     match error {
         Error::Api(status) => match status.code {
             // A webhook may deny with any code, including those that mean a conflict.
@@ -89,6 +89,18 @@ pub(super) async fn create(client: &Client, object: &Object) -> Outcome {
         }
         Err(error) => failure(&target, &error),
     }
+}
+
+/// If none is admitted, the outcome is the first refusal.
+pub(super) async fn create_any(client: &Client, objects: &[Object]) -> Outcome {
+    let mut first = None;
+    for object in objects {
+        match create(client, object).await {
+            denied @ Outcome::NotExecuted(Refusal::Denied { .. }) => first = first.or(Some(denied)),
+            other => return other,
+        }
+    }
+    first.unwrap_or(Outcome::Executed(Answer::Done))
 }
 
 pub(super) async fn update(client: &Client, object: &Object) -> Outcome {

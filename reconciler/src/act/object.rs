@@ -34,6 +34,8 @@ pub enum Kind {
     StatefulSet,
     /// `v1`.
     PersistentVolumeClaim,
+    /// `v1`, cluster-scoped.
+    PersistentVolume,
     /// `monitoring.coreos.com/v1`.
     ServiceMonitor,
 }
@@ -49,6 +51,7 @@ impl Kind {
             | Self::ConfigMap
             | Self::Secret
             | Self::Service
+            | Self::PersistentVolume
             | Self::PersistentVolumeClaim => "v1",
             Self::DaemonSet | Self::StatefulSet => "apps/v1",
             Self::PodDisruptionBudget => "policy/v1",
@@ -66,6 +69,7 @@ impl Kind {
             Self::DaemonSet => "DaemonSet",
             Self::StatefulSet => "StatefulSet",
             Self::PersistentVolumeClaim => "PersistentVolumeClaim",
+            Self::PersistentVolume => "PersistentVolume",
             Self::ConfigMap => "ConfigMap",
             Self::Secret => "Secret",
             Self::Service => "Service",
@@ -84,6 +88,7 @@ impl Kind {
             Self::DaemonSet => "daemonsets",
             Self::StatefulSet => "statefulsets",
             Self::PersistentVolumeClaim => "persistentvolumeclaims",
+            Self::PersistentVolume => "persistentvolumes",
             Self::ConfigMap => "configmaps",
             Self::Secret => "secrets",
             Self::Service => "services",

@@ -3,30 +3,16 @@
 use tracing::Span;
 use tracing::field::Empty;
 
-use super::{Action, Outcome};
+use super::{Action, Outcome, Target};
 use crate::SPANS;
 
 /// Starts the span of a Kubernetes write. Calls to Garage have their own spans.
 pub(super) fn write(action: &Action) -> Span {
-    let (verb, kind) = match action {
-        Action::Create(object) => ("create", object.kind),
-        Action::Update(object) => ("update", object.kind),
-        Action::Patch { target, dry_run: true, .. } | Action::Delete { target, dry_run: true, .. } => {
-            ("dry run", target.kind)
-        }
-        Action::Patch { target, .. } => ("patch", target.kind),
-        Action::MergeStatus { target, .. } => ("status", target.kind),
-        Action::KeepAnnotations { target, .. } => ("apply", target.kind),
-        Action::Delete { target, .. } => ("delete", target.kind),
-        Action::Event(event) => ("event", event.regarding.kind),
-        Action::ConnectNodes { .. }
-        | Action::UpdateLayout { .. }
-        | Action::ApplyLayout { .. }
-        | Action::CreateLayout { .. }
-        | Action::SkipDeadNodes { .. }
-        | Action::LaunchRepair { .. }
-        | Action::Scrub { .. }
-        | Action::SetWorkerVariable { .. } => return Span::none(),
+    let Some(Target { kind, .. }) = action.target() else { return Span::none() };
+    let verb = match action {
+        Action::Patch { dry_run: true, .. } | Action::Delete { dry_run: true, .. } => "dry run",
+        Action::KeepAnnotations { .. } => "apply",
+        other => other.label(),
     };
     tracing::info_span!(
         target: SPANS,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::HostPathClaim;
+use holdfast_crds::reports::cluster_status::GarageClusterStatus;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
-use serde_json::{Map, Value, json};
 
 use super::{claims, images, node_local};
 use crate::observe::KubernetesView;
@@ -68,14 +68,12 @@ impl Declared {
     }
 
     /// Adds the backends' own fields to the GarageCluster's status.
-    pub(crate) fn fill_status(&self, view: &KubernetesView, fields: &mut Map<String, Value>) {
-        fields.insert("runsClaimMembers".to_owned(), self.runs_claims.into());
+    pub(crate) fn fill_status(&self, view: &KubernetesView, status: &mut GarageClusterStatus) {
+        status.runs_claim_members = Some(self.runs_claims);
         let (replicas, selector) = claims::scale::observe(&self.site, view, &self.records);
-        fields.insert("scaleReplicas".to_owned(), replicas.into());
-        fields.insert("scaleSelector".to_owned(), selector.into());
+        (status.scale_replicas, status.scale_selector) = (replicas.try_into().ok(), Some(selector));
         if self.runs_claims {
-            let members = claims::places::members(&self.site, view, &self.records);
-            fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));
+            status.group_members = claims::places::members(&self.site, view, &self.records);
         }
     }
 }

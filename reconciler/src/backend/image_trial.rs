@@ -3,7 +3,6 @@
 //! The result is an annotation of that Pod, so it survives the operator and ends with the Pod.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use holdfast_crds::names::annotation::workload::IMAGE_TRIAL;
@@ -20,7 +19,6 @@ use crate::act::{Action, Object, PatchBuilder};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::ready_condition;
 use crate::site::pods;
-use crate::site::problem::Condition;
 
 /// The value of the annotation.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -119,7 +117,7 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod) -> Option<String> {
 }
 
 /// Reports a trial that has failed, or else one that could not be made.
-pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
+pub(crate) fn note(warnings: &mut Vec<String>, view: &KubernetesView) {
     let remark = |pod: &Arc<Pod>| match Untried::of(view, pod)?.outcome(pod)? {
         Outcome::Passed => None,
         Outcome::Failed(_) => {
@@ -129,9 +127,7 @@ pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
             Some((1, format!("the next images of Pod {} were not tried, because {why}", pod.name_any())))
         }
     };
-    if let Some((_, remark)) = view.pods.iter().filter_map(remark).min() {
-        let _ = write!(condition.message, "; {remark}");
-    }
+    warnings.extend(view.pods.iter().filter_map(remark).min().map(|(_, remark)| remark));
 }
 
 /// The names of the trials' Pods that may exist.

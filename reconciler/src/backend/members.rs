@@ -12,7 +12,7 @@ use crate::site::desired::model::Site;
 use crate::site::desired::spec;
 use crate::site::members::member::Roster;
 use crate::site::members::record::Record;
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 use crate::site::resources::objects;
 use crate::site::resources::secrets::Ready;
 use crate::site::{Input, SitePlan};
@@ -106,9 +106,9 @@ impl<'a> Members<'a> {
     }
 
     /// Adds the backends' remarks to `NodeLocalPoolsReady`.
-    pub(crate) fn note(&self, condition: &mut Condition) {
-        claims::volumes::note(condition, &self.declared.site, self.input);
-        image_trial::note(condition, &self.input.observation.kubernetes);
+    pub(crate) fn note(&self, warnings: &mut Vec<String>) {
+        claims::volumes::note(warnings, &self.declared.site, self.input);
+        image_trial::note(warnings, &self.input.observation.kubernetes);
     }
 }
 

@@ -29,6 +29,12 @@ pub(crate) fn replacing(have: &Value, wanted: &Value) -> Value {
     }
 }
 
+/// The fields in which two statuses differ, apart from those that only another writer knows.
+pub(crate) fn changed_fields<'v>(before: &'v Value, after: &'v Value) -> impl Iterator<Item = &'v str> {
+    let fields = [before, after].into_iter().filter_map(Value::as_object).flat_map(Map::keys);
+    fields.map(String::as_str).filter(move |field| before[field] != after[field])
+}
+
 /// The list of conditions with `set` put in by their types and `removed` taken out, all others as they are.
 /// `lastTransitionTime` moves only when a status changes.
 pub(crate) fn merge_conditions(

@@ -55,8 +55,9 @@ impl Context {
     }
 
     /// Where actions go: the API server, and the given Garage processes.
-    pub(crate) fn clients(&self, running: Vec<Endpoint>) -> Clients<Endpoints> {
-        Clients { kube: self.client.clone(), garage: Endpoints::new(self.http.clone(), running) }
+    pub(crate) fn clients(&self, running: Vec<Endpoint>) -> Clients {
+        let garage = Endpoints::new(self.http.clone(), running);
+        Clients { kube: self.client.clone(), namespace: String::new(), garage, ledger: None }
     }
 
     /// Performs an action that needs only the API server.
@@ -65,26 +66,22 @@ impl Context {
     }
 
     /// Performs, logs and counts one action. Its payload is never logged, because it may be a Secret.
-    pub(crate) async fn perform(
-        &self,
-        action: &Action,
-        clients: &Clients<Endpoints>,
-    ) -> Result<Outcome, NotLeading> {
+    pub(crate) async fn perform(&self, action: &Action, clients: &Clients) -> Result<Outcome, NotLeading> {
         self.may_write()?;
         let outcome = act::perform(action, clients).await;
-        let action = action.name();
+        let (label, action) = (action.label(), action.name());
         match &outcome {
             Outcome::Executed(_) => {
                 tracing::debug!(action, "done");
-                self.actions.count(&action, "executed");
+                self.actions.count(label, "executed");
             }
             Outcome::NotExecuted(refusal) => {
                 tracing::info!(action, %refusal, "action not performed");
-                self.actions.count(&action, "refused");
+                self.actions.count(label, "refused");
             }
             Outcome::Unknown(why) => {
                 tracing::warn!(action, why, "outcome unknown; the next reconciliation checks it");
-                self.actions.count(&action, "unknown");
+                self.actions.count(label, "unknown");
             }
         }
         Ok(outcome)
@@ -93,7 +90,7 @@ impl Context {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ActionLabels {
-    action: String,
+    action: &'static str,
     result: &'static str,
 }
 
@@ -112,9 +109,7 @@ impl ActionCounter {
         counter
     }
 
-    /// Only the first word of `action` becomes a label, because the rest names objects.
-    pub(crate) fn count(&self, action: &str, result: &'static str) {
-        let action = action.split(' ').next().unwrap_or_default().to_owned();
+    pub(crate) fn count(&self, action: &'static str, result: &'static str) {
         self.0.get_or_create(&ActionLabels { action, result }).inc();
     }
 }

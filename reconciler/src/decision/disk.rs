@@ -2,26 +2,28 @@
 //! an earlier observation.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::time::Duration;
 
 use holdfast_crds::operations::replace_disk::successor::is_cycle_requested;
 use holdfast_crds::operations::replace_disk::{KeptRecord, Step};
 use holdfast_crds::reports::conditions::{Condition, ConditionType, ReplaceDiskReason as Reason};
+use holdfast_crds::reports::details::DiskProgress;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::Input;
+use super::{Answers, Input, Need, Plans, status};
+use crate::act::Action;
 use crate::controller_runtime::requeue::ACTIVE;
+use crate::node_names::Places;
 use crate::observe::KubernetesView;
-use crate::operations::replace_disk::text::DETAIL;
-use crate::operations::replace_disk::{self, Action, Found, Inquiry, Pending, Work};
+use crate::operations::replace_disk::{self, Decision, Undecided, text, trial};
 use crate::site_requests::api::Permission;
 use crate::site_requests::backend::node_of;
 use crate::site_requests::machines::Machines;
-use crate::site_requests::{Error, ErrorKind, Site};
-use crate::status::Parts;
+use crate::site_requests::{Error, ErrorKind, SiteView};
 
 /// How often a request that cannot begin is checked again. Policies, quotas and volumes are not watched.
 const WHILE_REFUSED: Duration = Duration::from_secs(20);
@@ -30,8 +32,8 @@ const WHILE_REFUSED: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DiskMemory {
     may_have_trial: bool,
-    /// The last change that the API server did not accept, and why.
-    pub(crate) failure: Option<(String, String)>,
+    /// The last action that the API server did not accept, and why.
+    pub(crate) failure: Option<(Action, String)>,
     /// Some of the objects that lack a block, and when they were looked up.
     pub(crate) damaged: Option<(Time, Vec<String>)>,
 }
@@ -39,15 +41,10 @@ pub(crate) struct DiskMemory {
 /// What a reconcile does about a disk replacement.
 #[derive(Default)]
 pub(crate) struct DiskPlan {
-    /// What must be asked about this site before anything is decided; see [`super::Decision::resume`].
-    pub(crate) need: Option<(Box<Site>, Inquiry)>,
+    /// `None` leaves the condition and the progress as they are.
+    pub(crate) decided: Option<Decision>,
     /// The read that has failed.
     pub(crate) unread: Option<Error>,
-    /// Otherwise the stored condition stays.
-    pub(super) is_known: bool,
-    /// `DiskReplaced`.
-    pub(crate) condition: Option<Condition<Reason>>,
-    pub(crate) work: Option<Work>,
     /// The next `status.keptVolumes`, if it changes.
     pub(super) kept_volumes: Option<BTreeMap<String, KeptRecord>>,
     /// The step of the open replacement, if that holds its member.
@@ -56,63 +53,55 @@ pub(crate) struct DiskPlan {
     pub(super) wake_after: Option<Duration>,
 }
 
-impl DiskPlan {
-    /// It changes nothing.
-    pub(super) fn idle(memory: &DiskMemory) -> Self {
-        Self { memory: memory.clone(), ..Self::default() }
-    }
-}
-
-/// `status` is what the other planners have decided.
-pub(super) fn plan(input: &Input<'_>, status: &Parts) -> DiskPlan {
-    let idle = DiskPlan::idle(&input.disk);
+pub(crate) fn plan(input: &Input<'_>, plans: &Plans, answers: &Answers) -> Result<DiskPlan, Need> {
+    let idle = DiskPlan { memory: input.disk.clone(), ..DiskPlan::default() };
     let mut nodes = input.view().garage_nodes.iter().flat_map(|nodes| nodes.values());
     let has_work = replace_disk::has_work(input.cluster()) || nodes.any(|node| is_cycle_requested(node));
-    if !has_work && !input.disk.may_have_trial {
-        return idle;
+    // Without an evaluation, the status lacks the hold.
+    if !plans.is_evaluated || !has_work && !input.disk.may_have_trial {
+        return Ok(idle);
     }
-    let next = status.applied_to(input.cluster(), &input.stored["status"], input.now);
-    match next.and_then(|next| site(next.into_owned(), input.view())) {
-        Some(mut site) => {
-            site.damaged = input.disk.damaged.clone().map_or_default(|(_, objects)| objects);
-            resume(Box::new(site), &input.disk, &Found::default(), input.time())
+    let waiting = DiskPlan { wake_after: Some(ACTIVE), ..idle };
+    let next = status::render(input, plans, None, &Places::read(input.observation, input.memory));
+    let Some(mut site) =
+        next.applied_to(input.cluster(), input.now).and_then(|next| site(next, input.view()))
+    else {
+        return Ok(waiting);
+    };
+    site.damaged = input.disk.damaged.clone().map_or_default(|(_, objects)| objects);
+    let plan = match step(&site, &input.disk, answers, input.time()) {
+        Ok(plan) => plan,
+        Err(Undecided::Needs(need)) => return Err(need),
+        Err(Undecided::Failed(error)) => {
+            DiskPlan { decided: interrupted(&site.cluster, &error), unread: Some(error), ..waiting }
         }
-        None => DiskPlan { wake_after: Some(ACTIVE), ..idle },
-    }
-}
-
-/// Decides with what has been found so far.
-pub(super) fn resume(site: Box<Site>, memory: &DiskMemory, found: &Found, now: Time) -> DiskPlan {
-    let mut plan = DiskPlan { wake_after: Some(ACTIVE), ..DiskPlan::idle(memory) };
-    match step(&site, &mut plan.memory, found, now) {
-        Ok(decided) => plan = DiskPlan { is_known: true, ..decided },
-        Err(Pending::Needs(inquiry)) => {
-            return DiskPlan { need: Some((site, inquiry)), ..DiskPlan::idle(memory) };
-        }
-        Err(Pending::Failed(error)) => {
-            plan.condition = interrupted(&site.cluster, &error);
-            (plan.is_known, plan.unread) = (plan.condition.is_some(), Some(error));
-        }
-    }
+    };
     let record =
         site.cluster.disk_replacement().filter(|it| !it.is_over(&site.cluster) && it.successor.is_none());
-    DiskPlan { step: record.map(|record| record.step), ..plan }
+    Ok(DiskPlan { step: record.map(|record| record.step), ..plan })
 }
 
-/// The condition after a failed read. An outage of the API server changes no reason, and hides no question or instruction.
-fn interrupted(cluster: &GarageCluster, error: &Error) -> Option<Condition<Reason>> {
+/// The report after a failed read. An outage of the API server changes no reason, and hides no question or instruction.
+fn interrupted(cluster: &GarageCluster, error: &Error) -> Option<Decision> {
     if error.kind != ErrorKind::Unavailable {
-        return Some(Condition::no(Reason::Blocked, error.what.clone()));
+        return Some(Decision {
+            condition: Some(Condition::no(Reason::Blocked, error.what.clone())),
+            ..Decision::default()
+        });
     }
-    let stored = cluster.status.as_ref()?.condition(ConditionType::DiskReplaced.as_str())?;
-    let position =
-        stored.message.split(DETAIL).next().filter(|_| stored.reason == Reason::Replacing.as_str())?;
-    Some(Condition::no(Reason::Replacing, format!("{position}{DETAIL}{error}")))
+    let is_working = cluster.has_reason(ConditionType::DiskReplaced, Reason::Replacing);
+    let position = cluster.disk_progress().filter(|_| is_working)?.position.clone();
+    let progress = DiskProgress { position, waiting_for: Some(error.to_string()), ..DiskProgress::default() };
+    Some(Decision {
+        condition: Some(text::condition(&progress)),
+        progress: Some(progress),
+        ..Decision::default()
+    })
 }
 
-fn site(cluster: GarageCluster, view: &KubernetesView) -> Option<Site> {
+fn site(cluster: GarageCluster, view: &KubernetesView) -> Option<SiteView> {
     let nodes = view.garage_nodes.as_ref().filter(|_| view.unread.is_none() && view.clock.is_none())?;
-    let mut site = Site::new(cluster, nodes.values().map(|node| (**node).clone()).collect());
+    let mut site = SiteView::new(cluster, nodes.values().map(|node| (**node).clone()).collect());
     let pods: Vec<Pod> = view.pods.iter().map(|pod| (**pod).clone()).collect();
     let names = pods.iter().filter_map(node_of).chain(nodes.values().filter_map(|node| node.last_node()));
     let nodes = names.filter_map(|name| Some((name.to_owned(), (**view.nodes.get(name)?).clone()))).collect();
@@ -120,58 +109,64 @@ fn site(cluster: GarageCluster, view: &KubernetesView) -> Option<Site> {
     Some(site)
 }
 
-fn step(site: &Site, memory: &mut DiskMemory, found: &Found, now: Time) -> Result<DiskPlan, Pending> {
-    let decision = replace_disk::plan(site, found, now)?;
-    let (work, may_have_trial) = if memory.may_have_trial && !decision.is_trying && decision.work.is_none() {
-        let left = Inquiry::TrialPod.or_answer(found.trial_pod.as_ref())?;
-        let left = left.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-        (left.map(|pod| Work::Do(vec![Action::DeletePod(Box::new(pod.clone()))])), left.is_some())
-    } else {
-        (decision.work, memory.may_have_trial || decision.is_trying)
-    };
-    memory.may_have_trial = may_have_trial;
-    let (work, forbidden) = match work {
-        Some(Work::Do(actions)) => match permitted(site, actions, found)? {
-            Ok(actions) => (Some(Work::Do(actions)), None),
-            Err(why) => (None, Some(Condition::no(Reason::NeedsPermission, why))),
-        },
-        work => (work, None),
-    };
-    let kept_volumes = match &work {
-        Some(Work::Keep(added)) => Some(kept_volumes(site, added, found)?),
-        _ => None,
-    };
+fn step(
+    site: &SiteView,
+    memory: &DiskMemory,
+    answers: &Answers,
+    now: Time,
+) -> Result<DiskPlan, Undecided<Need>> {
+    let mut decision = replace_disk::plan(site, &answers.disks, now).map_err(|why| match why {
+        Undecided::Needs(read) => Undecided::Needs(Need::Disks(Box::new(site.clone()), read)),
+        Undecided::Failed(error) => Undecided::Failed(error),
+    })?;
+    let mut may_have_trial = memory.may_have_trial || decision.is_trying;
+    if memory.may_have_trial && !decision.is_trying && decision.actions.is_empty() && decision.kept.is_empty()
+    {
+        let left = Undecided::unless(answers.left_pod.as_ref(), Need::LeftPod(trial::name(site)))?;
+        let left = left.clone().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        may_have_trial = left.is_some();
+        decision.actions.extend(left.map(Action::DeletePod));
+    }
+    match permitted(site, std::mem::take(&mut decision.actions), answers)? {
+        Ok(actions) => decision.actions = actions,
+        Err(why) => decision.condition = Some(Condition::no(Reason::NeedsPermission, why)),
+    }
+    let kept_volumes =
+        (!decision.kept.is_empty()).then(|| kept_volumes(site, &decision.kept, answers)).transpose()?;
     // The same change is tried again, and the condition says why it has not happened.
-    let failure =
-        memory.failure.as_ref().filter(|(change, _)| work.iter().flat_map(changes).any(|it| it == *change));
-    let failed = failure.map(|(change, why)| {
-        Condition::no(Reason::Blocked, format!("the operator could not {change}: {why}"))
-    });
-    let condition = failed.or(forbidden).or(decision.condition);
-    let wake_after = condition.as_ref().and_then(|it| match it.reason {
+    if let Some((failed, why)) = &memory.failure
+        && decision
+            .actions
+            .iter()
+            .any(|it| discriminant(it) == discriminant(failed) && it.target() == failed.target())
+    {
+        decision.condition =
+            Some(Condition::no(Reason::Blocked, format!("the operator could not {}: {why}", failed.name())));
+    }
+    let wake_after = decision.condition.as_ref().and_then(|it| match it.reason {
         Reason::Completed | Reason::KeepOldDisks | Reason::Cancelled | Reason::Spent | Reason::Paused => None,
         Reason::Refused => Some(WHILE_REFUSED),
         _ => Some(ACTIVE),
     });
     let memory = DiskMemory { may_have_trial, failure: None, damaged: memory.damaged.clone() };
-    Ok(DiskPlan { condition, work, kept_volumes, memory, wake_after, ..DiskPlan::default() })
+    Ok(DiskPlan { decided: Some(decision), kept_volumes, memory, wake_after, ..DiskPlan::default() })
 }
 
 /// H51: leaves out the optional actions that the operator may not perform, or says why it cannot perform the others.
 fn permitted(
-    site: &Site,
+    site: &SiteView,
     mut actions: Vec<Action>,
-    found: &Found,
-) -> Result<Result<Vec<Action>, String>, Pending> {
+    answers: &Answers,
+) -> Result<Result<Vec<Action>, String>, Undecided<Need>> {
     let needed: BTreeSet<Permission> = actions.iter().filter_map(|action| Some(action.grant()?.0)).collect();
     if needed.is_empty() {
         return Ok(Ok(actions));
     }
-    let granted = Inquiry::Permissions(needed).or_answer(found.permissions.as_ref())?;
+    let granted = Undecided::unless(answers.permissions.as_ref(), Need::Permissions(needed))?;
     let lacking = |action: &Action| action.grant().filter(|(permission, _)| !granted.contains(permission));
     actions.retain(|action| !action.is_optional() || lacking(action).is_none());
     let Some((_, value)) = actions.iter().find_map(lacking) else { return Ok(Ok(actions)) };
-    let words: Vec<String> = actions.iter().filter(|it| lacking(it).is_some()).map(Action::words).collect();
+    let words: Vec<String> = actions.iter().filter(|it| lacking(it).is_some()).map(Action::name).collect();
     let name = site.cluster.name_any();
     let open = site.cluster.disk_replacement().filter(|record| !record.is_over(&site.cluster));
     let command = match (open, site.cluster.new_disk_request()) {
@@ -190,26 +185,15 @@ fn permitted(
 
 /// The next `status.keptVolumes`. A volume leaves the list once it is deleted.
 fn kept_volumes(
-    site: &Site,
+    site: &SiteView,
     added: &[(String, KeptRecord)],
-    found: &Found,
-) -> Result<BTreeMap<String, KeptRecord>, Pending> {
+    answers: &Answers,
+) -> Result<BTreeMap<String, KeptRecord>, Undecided<Need>> {
     let mut all = site.cluster.status.as_ref().map_or_default(|status| status.kept_volumes.clone());
     if !all.is_empty() {
-        let existing = Inquiry::Volumes.or_answer(found.volumes.as_ref())?;
+        let existing = Undecided::unless(answers.volumes.as_ref(), Need::Volumes)?;
         all.retain(|name, _| existing.iter().any(|volume| volume.metadata.name.as_ref() == Some(name)));
     }
     all.extend(added.iter().cloned());
     Ok(all)
-}
-
-/// The change of the annotations, in the words of [`Action::words`].
-pub(crate) const WRITE: &str = "store its next step";
-
-fn changes(work: &Work) -> Vec<String> {
-    match work {
-        Work::Write(_) => vec![WRITE.to_owned()],
-        Work::Keep(_) => Vec::new(),
-        Work::Do(actions) => actions.iter().map(Action::words).collect(),
-    }
 }

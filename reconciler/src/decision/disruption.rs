@@ -2,6 +2,7 @@
 
 use holdfast_crds::operations::operation::{Activity, Stored};
 use holdfast_crds::operations::rollout::{RenewalPhase, RenewedMember};
+use holdfast_crds::reports::catch_up::CatchUpRecord;
 use holdfast_crds::reports::conditions::DisruptionReason;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 
@@ -10,7 +11,7 @@ use super::evidence::{has_other_mode, signals};
 use super::rollout::RolloutPlan;
 use crate::act::Action;
 use crate::observe::Observation;
-use crate::operations::disruption::evidence::{self, Outcome, Record};
+use crate::operations::disruption::evidence::{self, Outcome};
 use crate::operations::disruption::verdicts::{Commitments, Eviction, Grounds};
 use crate::operations::disruption::{self, DisruptionDecision, majority};
 use crate::operations::{conflicts, federation, proof};
@@ -22,7 +23,7 @@ pub(super) fn catch_up(
     input: &Input<'_>,
     site: &proof::Site,
     next: &Stored<'_>,
-    record: Option<Record>,
+    record: Option<CatchUpRecord>,
 ) -> (Option<DisruptionDecision>, Option<Outcome>) {
     if !site.storage_tier {
         return (None, None);

@@ -1,11 +1,13 @@
 //! Gathers what `spec.catchUp: Evidence` decides from, and applies its answers to the other planners.
 
+use holdfast_crds::reports::catch_up::CatchUpRecord;
 use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::reports::status::{Redundancy, Time};
 use holdfast_crds::resources::spec::ConsistencyMode;
 
 use super::{Input, proofs, rollout};
-use crate::operations::disruption::evidence::{Record, Signals};
+use crate::operations::disruption;
+use crate::operations::disruption::evidence::Signals;
 use crate::operations::proof::{EarlyEnd, Facts, Site, has_fallen};
 use crate::site::pods;
 use crate::site::resources::clients;
@@ -15,24 +17,33 @@ use crate::site::updates::{rpc_timeout, running_config};
 const CLIENTS_MOVE: i64 = 30;
 
 /// The stored record, unless the site asks for the timers.
-pub(super) fn stored(input: &Input<'_>) -> Option<Record> {
-    let record = Record::of(input.cluster())?;
-    let status = input.cluster().status.as_ref();
-    let allowed = status.and_then(|it| it.condition(ConditionType::DisruptionAllowed.as_str()));
+pub(super) fn stored(input: &Input<'_>) -> Option<CatchUpRecord> {
+    let record = CatchUpRecord::of(input.cluster())?;
+    let allowed = input.cluster().condition(ConditionType::DisruptionAllowed);
     let is_withheld = allowed.is_some_and(|it| it.status != "True") && record.history.is_some();
-    Some(Record {
+    Some(CatchUpRecord {
         withheld_since: is_withheld.then(|| record.withheld_since.unwrap_or(input.time())),
         ..record
     })
 }
 
-pub(super) fn early_end(input: &Input<'_>, site: &Site, record: Option<&mut Record>) -> Option<EarlyEnd> {
+pub(super) fn early_end(
+    input: &Input<'_>,
+    site: &Site,
+    record: Option<&mut CatchUpRecord>,
+) -> Option<EarlyEnd> {
     let Some(record) = record else {
         return Some(Err("with spec.catchUp: Evidence, empty resync queues would end it earlier".to_owned()));
     };
     let facts = Facts::read(site, &input.observation.garage, input.time(), &input.proof_settings());
     let disruption = input.cluster().status.as_ref().and_then(|it| it.disruption.as_ref());
-    record.queues.early_end(facts.as_ref().ok(), input.pages, disruption, proofs::stored(input.cluster()))
+    disruption::early_end(
+        &mut record.queues,
+        facts.as_ref().ok(),
+        input.pages,
+        disruption,
+        proofs::stored(input.cluster()),
+    )
 }
 
 pub(super) fn has_other_mode(input: &Input<'_>) -> bool {

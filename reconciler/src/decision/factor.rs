@@ -7,9 +7,11 @@ use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::reports::explain::{Urgency, explain};
 use holdfast_crds::reports::status::Phase;
 use holdfast_crds::resources::v1beta2::GarageCluster;
+use kube::ResourceExt as _;
 
 use super::Input;
 use crate::backend;
+use crate::garage::ledger::Entry;
 use crate::observe::GarageView;
 use crate::operations::factor::facts::{self, Facts, Proof};
 use crate::operations::factor::{self, Decision};
@@ -70,6 +72,16 @@ pub(super) fn plan(
         timings: &input.timings,
         now,
     })
+}
+
+/// The statement that this change was completed.
+pub(crate) fn entry(cluster: &GarageCluster, change: &FactorChange) -> Entry {
+    Entry {
+        cluster: format!("{}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any()),
+        kind: "factor".to_owned(),
+        subject: change.to.to_string(),
+        value: "completed".to_owned(),
+    }
 }
 
 /// Whether the members' actions were planned for a phase that has just ended.

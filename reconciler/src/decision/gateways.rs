@@ -38,7 +38,7 @@ pub(crate) struct GatewayPlan {
     pub(crate) step: Decision,
     /// Beside storage, a change of the layout is one of the site's, and so passes the guard of its federation.
     pub(super) site_layout: Vec<Action>,
-    pub(super) are_run: bool,
+    pub(crate) are_run: bool,
 }
 
 /// Whether there are gateways to run. A Writer also looks after the roles of those on other sites.

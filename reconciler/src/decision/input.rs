@@ -8,7 +8,7 @@ use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolume, Pod};
 use serde_json::Value;
 
 use super::disk::DiskMemory;
@@ -20,10 +20,13 @@ use crate::act::{Action, Object};
 use crate::garage::Pages;
 use crate::observe::{FailedReads, KubernetesView, Observation};
 use crate::operations::maintenance::{self, LiveObjects};
-use crate::operations::proof;
 use crate::operations::rollout::{Copied, PodName};
 use crate::operations::rpc_secret::Keys;
+use crate::operations::{proof, replace_disk};
+use crate::site::resources::monitoring::MonitorPlan;
 use crate::site::{self, SitePlan};
+use crate::site_requests::api::Permission;
+use crate::site_requests::{Error, SiteView};
 
 /// What every reconcile reads, and what the process remembers.
 pub(crate) struct Input<'a> {
@@ -45,6 +48,8 @@ pub(crate) struct Input<'a> {
     pub(crate) federation: Option<FederationInput<'a>>,
     /// `None` unless [`super::gateways::are_run`].
     pub(crate) gateways: Option<GatewayInput<'a>>,
+    /// `None` leaves the ServiceMonitor and its condition as they are.
+    pub(crate) monitor: Option<&'a MonitorPlan>,
     pub(crate) disk: DiskMemory,
     pub(crate) entropy: [u8; 32],
     pub(crate) now: Timestamp,
@@ -59,7 +64,7 @@ impl<'a> Input<'a> {
         &self.view().cluster
     }
 
-    pub(super) fn time(&self) -> Time {
+    pub(crate) fn time(&self) -> Time {
         Time::new(self.now)
     }
 
@@ -87,20 +92,6 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Why there is no decision.
-#[derive(Debug)]
-pub(crate) enum Undecided {
-    Needs(Need),
-    /// A record cannot be written as JSON.
-    Unwritable(String),
-}
-
-impl From<Need> for Undecided {
-    fn from(need: Need) -> Self {
-        Self::Needs(need)
-    }
-}
-
 /// A request to the API server that only some reconciles need. A failure is an answer too, so none is made twice.
 #[derive(Debug)]
 pub(crate) enum Need {
@@ -116,6 +107,14 @@ pub(crate) enum Need {
     Secrets(Vec<Object>),
     /// The Pods with these names, which try images and are not in the cache.
     TrialPods(BTreeSet<String>),
+    /// The objects on which the disk replacement of this site works.
+    Disks(Box<SiteView>, replace_disk::Read),
+    /// The Pod with this name, which the trial of a disk replacement may have left.
+    LeftPod(String),
+    /// Which of these the operator has.
+    Permissions(BTreeSet<Permission>),
+    /// All PersistentVolumes.
+    Volumes,
 }
 
 /// The answers to the needs of one reconcile.
@@ -130,6 +129,10 @@ pub(crate) struct Answers {
     /// The first refusal.
     pub(crate) secrets: Option<Result<(), String>>,
     pub(crate) trial_pods: Option<Result<BTreeMap<String, Arc<Pod>>, String>>,
+    pub(crate) disks: Box<replace_disk::Readings>,
+    pub(crate) left_pod: Option<Result<Option<Box<Pod>>, Error>>,
+    pub(crate) permissions: Option<Result<BTreeSet<Permission>, Error>>,
+    pub(crate) volumes: Option<Result<Vec<PersistentVolume>, Error>>,
 }
 
 pub(crate) enum DryRun {

@@ -8,8 +8,6 @@ use holdfast_crds::resources::spec::CatchUp;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use serde_json::Value;
 
-pub(super) const FIELD: &str = "lastEdit";
-
 /// The first generation that had the current spec, apart from that field.
 pub(super) struct LastEdit {
     generation: i64,

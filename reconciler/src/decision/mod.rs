@@ -1,10 +1,13 @@
 //! The decision of one reconcile of a GarageCluster. Pure.
 //!
-//! [`decide`] runs the planners in order. Each can only read the answers of earlier ones. Where one restricts another, as a federation
-//! does a change of the layout, it says so in its own answer, and this module combines the two.
+//! [`plan`] runs the planners in order. Each can only read the answers of earlier ones. Where one restricts another, as a federation
+//! does a change of the layout, it says so in its own answer, and this module combines the two. [`disk::plan`] follows, because its
+//! reads must not delay the [urgent actions](actions::urgent). [`conclude`] then renders the status and puts the actions in order.
 
+pub(crate) mod actions;
 pub(crate) mod disk;
 mod disruption;
+mod events;
 mod evidence;
 pub(crate) mod factor;
 pub(crate) mod federation;
@@ -21,11 +24,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::operations::operation::Stored;
+use holdfast_crds::operations::operation::{Activity, Stored};
 use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::status::Time;
 
-pub(crate) use self::input::{Answers, DryRun, Input, Need, Undecided};
+use self::actions::Batch;
+pub(crate) use self::input::{Answers, DryRun, Input, Need};
 pub(crate) use self::status::unwatched;
 use crate::act::Action;
 use crate::backend::image_trial;
@@ -37,23 +41,25 @@ use crate::operations::factor::Decision as FactorDecision;
 use crate::operations::federation::Decision as FederationDecision;
 use crate::operations::maintenance::{self, ServiceStep};
 use crate::operations::proof::ProofDecision;
-use crate::operations::replace_disk::Found;
+
 use crate::operations::rollout::RolloutDecision;
-use crate::operations::{rebuild, removal, rpc_secret, transit};
+use crate::operations::{conflicts, rebuild, removal, rpc_secret, transit};
 use crate::site::resources::clients;
 use crate::site::runtime::layout_file;
 use crate::site::{self, SitePlan};
 use crate::site_plan;
-use crate::site_requests::Site;
-use crate::status::Parts;
+
+use crate::status::NextStatus;
 
 /// What a reconcile writes, and what it does after that.
 pub(crate) struct Decision {
     pub(crate) plans: Plans,
     pub(crate) disk: disk::DiskPlan,
-    /// The contents of the status write.
-    pub(crate) status: Parts,
-    pub(crate) places: Places,
+    pub(crate) status: NextStatus,
+    /// What follows the status write, in this order.
+    pub(crate) actions: Vec<Batch>,
+    /// The operations that are open after that write.
+    pub(crate) open: Option<Vec<Activity>>,
 }
 
 /// The answer of each planner.
@@ -80,37 +86,41 @@ pub(crate) struct Plans {
     rebuild: Option<rebuild::Decision>,
 }
 
-/// Decides one reconcile, or returns what must be read first. The caller adds that to `answers` and calls again.
-pub(crate) fn decide(input: &Input<'_>, answers: &Answers) -> Result<Decision, Undecided> {
-    let plans = plan(input, answers)?;
+/// Renders the status and the actions from the answers of all planners.
+pub(crate) fn conclude(input: &Input<'_>, plans: Plans, disk: disk::DiskPlan) -> Decision {
     let places = Places::read(input.observation, input.memory);
-    let status = status::of_plans(input, &plans, &places).map_err(Undecided::Unwritable)?;
-    // Without an evaluation, the status lacks the hold.
-    let disk =
-        if plans.is_evaluated { disk::plan(input, &status) } else { disk::DiskPlan::idle(&input.disk) };
-    Ok(Decision { status: status::with_disk(status, &disk), plans, disk, places })
+    let mut status = status::render(input, &plans, Some(&disk), &places);
+    let open =
+        status.applied_to(input.cluster(), input.now).map(|it| conflicts::activities(&it, input.view()));
+    if let Some(open) = open.as_ref().filter(|_| input.guards.still_pruned(input.now).is_none()) {
+        status.fields.operation = status::operation(open);
+    }
+    let actions = actions::in_order(input, &plans, &disk, events::of_plans(input, &plans, &status, &places));
+    Decision { plans, disk, status, actions, open }
 }
 
-impl Decision {
-    /// Completes a decision whose disk replacement had a need. No planner depends on that, so urgent actions do not wait for it.
-    pub(crate) fn resume(self, site: Box<Site>, found: &Found, now: Time) -> Self {
-        let disk = disk::resume(site, &self.disk.memory, found, now);
-        Self { status: status::with_disk(self.status, &disk), disk, ..self }
-    }
+/// What is left to do for a deleted GarageCluster.
+pub(crate) struct Deletion {
+    pub(crate) gateways: Option<gateways::GatewayPlan>,
+    pub(crate) status: NextStatus,
+    pub(crate) actions: Vec<Batch>,
 }
 
 /// E6: the decision for a deleted GarageCluster, of which only the edge gateways have anything left to do.
-pub(crate) fn on_deletion(
-    input: &Input<'_>,
-    answers: &Answers,
-) -> Result<(Option<gateways::GatewayPlan>, Parts), Undecided> {
-    let plan = gateways::plan(input, &input.for_site(None), gateways::named_pod(input, answers)?, false);
-    let mut status = Parts::default();
-    status::gateways(input, plan.as_ref(), &mut status).map_err(Undecided::Unwritable)?;
-    Ok((plan, status))
+pub(crate) fn on_deletion(input: &Input<'_>, answers: &Answers) -> Result<Deletion, Need> {
+    let gateways = gateways::plan(input, &input.for_site(None), gateways::named_pod(input, answers)?, false);
+    let mut status = NextStatus::of(input.cluster());
+    status::edge(gateways.as_ref(), &mut status);
+    status::gateways(input, gateways.as_ref(), &mut status);
+    let events =
+        events::of_new_reasons(input.cluster(), &status, &Places::read(input.observation, input.memory));
+    let events = Batch { source: actions::Source::Events, actions: events };
+    let actions = actions::of_gateways(gateways.as_ref()).into_iter().chain([events]).collect();
+    Ok(Deletion { gateways, status, actions })
 }
 
-fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
+/// Runs the planners, or returns what must be read first. The caller adds that to `answers` and calls again.
+pub(crate) fn plan(input: &Input<'_>, answers: &Answers) -> Result<Plans, Need> {
     let Input { observation, stored, memory, settings, ref timings, .. } = *input;
     let (cluster, now) = (input.cluster(), input.time());
     // These needs follow from the stored records, so no planner runs twice for them.

@@ -1,11 +1,11 @@
 //! The proof of redundancy, the members' health and the proof of content.
 
+use holdfast_crds::reports::catch_up::CatchUpRecord;
 use holdfast_crds::reports::health::MemberHealth;
 use holdfast_crds::reports::status::{Redundancy, Time};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 
 use super::{Input, evidence};
-use crate::operations::disruption::evidence::Record;
 use crate::operations::proof::{self, Busy, ProofDecision, Site};
 use crate::operations::{content, health, proof_input};
 
@@ -37,7 +37,11 @@ pub(super) fn site(input: &Input<'_>) -> Site {
     Site { busy: barred.or(site.busy), ..site }
 }
 
-pub(super) fn redundancy(input: &Input<'_>, site: &Site, record: Option<&mut Record>) -> ProofDecision {
+pub(super) fn redundancy(
+    input: &Input<'_>,
+    site: &Site,
+    record: Option<&mut CatchUpRecord>,
+) -> ProofDecision {
     let (cluster, now) = (input.cluster(), input.time());
     let due =
         content::due(content_token(cluster), cluster.content_proof(), now).filter(|_| site.storage_tier);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_crds::reports::conditions::Condition;
+use holdfast_crds::reports::conditions::{Condition, ConditionType};
 use holdfast_crds::reports::status::{Phase, Time};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::SignedDuration;
@@ -15,6 +15,22 @@ use crate::operations::proof::{self, Timings};
 const CALM_GATEWAYS: Duration = Duration::from_secs(15);
 
 impl Decision {
+    /// Whether the status write alone lets an operation take its next step.
+    fn has_advanced(&self, cluster: &GarageCluster) -> bool {
+        let Plans { site, removal, factor, rpc_secret, .. } = &self.plans;
+        removal
+            .condition
+            .as_ref()
+            .is_some_and(|next| !cluster.has_reason(ConditionType::MemberRemoved, next.reason))
+            || factor
+                .record
+                .as_ref()
+                .is_some_and(|next| cluster.factor_change().is_none_or(|it| it.phase != next.phase))
+            || rpc_secret.actions.is_empty() && rpc_secret.record.as_ref() != cluster.rpc_secret_change()
+            || self.disk.kept_volumes.is_some()
+            || !site.recovered.is_empty()
+    }
+
     /// The longest delay; `None` for an idle site. `cluster` and `now` are those of the decision.
     pub(crate) fn requeue(
         &self,
@@ -24,7 +40,7 @@ impl Decision {
         now: Time,
     ) -> Option<Duration> {
         let plans = &self.plans;
-        let of_operation = if has_acted || !plans.is_evaluated {
+        let of_operation = if has_acted || self.has_advanced(cluster) || !plans.is_evaluated {
             Some(AFTER_ACTION)
         } else {
             plans.maintenance.wake_after.or(is_active(plans, now).then_some(ACTIVE))

@@ -125,7 +125,9 @@ fn step(
         (step.copy, step.record.prepared_image) = (None, None);
     }
     // An unreadable Secret is no sign of an old token, unless one was in use.
-    step.old_token = step.old_token.filter(|it| it.is_true() || old_token_reason(cluster).is_some());
+    step.old_token = step
+        .old_token
+        .filter(|it| it.is_true() || cluster.condition(ConditionType::OldTokenAccepted).is_some());
     step
 }
 
@@ -164,11 +166,6 @@ fn shared_with(site: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
     let own: BTreeSet<NodeId> = site.members.iter().flatten().filter_map(|member| member.node).collect();
     let all: BTreeSet<NodeId> = observe::evaluate::storage_nodes(core).collect();
     if all.is_subset(&own) { BTreeSet::new() } else { all }
-}
-
-/// The stored reason of `OldTokenAccepted`.
-pub(crate) fn old_token_reason(cluster: &GarageCluster) -> Option<&str> {
-    Some(cluster.status.as_ref()?.condition(ConditionType::OldTokenAccepted.as_str())?.reason.as_str())
 }
 
 /// U8: a rebuild gives each member a new Pod, so the edit that changes the engine starts no rollout, also not during a pause.

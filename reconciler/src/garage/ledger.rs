@@ -15,9 +15,20 @@ use super::error::Error;
 /// The first word of an entry, with the version of its format.
 const PREFIX: &str = "garage-holdfast/1";
 
+/// A change to the ledger. An existing entry is named by its token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Write {
+    /// Adds an entry.
+    Create(Entry),
+    /// Unlike a deletion and a new entry, it leaves no tombstone.
+    Overwrite(String, Entry),
+    /// Removes an entry.
+    Delete(String),
+}
+
 /// One statement of the ledger. No field is empty, and only `value` may contain spaces.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// `NAMESPACE/NAME` of the GarageCluster for which it was written.
     pub(crate) cluster: String,
     /// What kind of statement it is. A reader ignores the kinds that it does not know.
@@ -45,7 +56,7 @@ impl fmt::Display for Entry {
 
 /// An entry as Garage has it. A write whose answer was lost can leave the same entry twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub struct Stored {
     /// The ID of its token.
     pub(crate) token: String,
     /// When it was written, by the clock of the node that stored it.

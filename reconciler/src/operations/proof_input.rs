@@ -176,6 +176,7 @@ fn previous(cluster: &GarageCluster) -> Option<PreviousCondition> {
         status: condition.status.clone(),
         reason: condition.reason.clone(),
         message: condition.message.clone(),
+        summary: cluster.details().and_then(|it| it.proof_summary.clone()),
         since: Some(Time::new(condition.last_transition_time.0)),
     })
 }

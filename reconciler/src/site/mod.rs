@@ -33,7 +33,8 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::{MemberName, NodeId};
+use holdfast_crds::ids::{LayoutVersion, MemberName, NodeId};
+use holdfast_crds::reports::details::Details;
 use holdfast_crds::reports::running::RunningConfig;
 use jiff::Timestamp;
 
@@ -60,6 +61,8 @@ pub struct Memory {
     pub unexpanded: BTreeMap<String, Expansion>,
     /// What Garage knows of the site's past.
     pub evidence: recovery::Evidence,
+    /// The layout that the only node of the site is known to have on its disk.
+    pub saved_layout: Option<(NodeId, LayoutVersion)>,
 }
 
 /// An attempt to expand a claim. Many storage classes never allow it, so a refusal is reported and retried only after a while.
@@ -118,12 +121,14 @@ pub(crate) struct SitePlan {
     pub requests: BTreeMap<NodeId, Requests>,
     /// `NodeLocalPoolsReady`; `None` removes it (no pools, or not managed here).
     pub condition: Option<Condition>,
+    /// The facts behind that condition.
+    pub details: Details,
     /// The inputs of a rollout. `None` if this operator does not manage the members.
     pub rolling: Option<rollout::Pools>,
     /// The next `status.runningConfig`; `None` removes it.
     pub running: Option<RunningConfig>,
     /// The members' fields in the GarageCluster's status. `None` leaves them unchanged.
-    pub status: Option<report::status::ClusterPart>,
+    pub status: Option<report::status::MembersStatus>,
     /// Conditions that another operator left, and that nothing updates once this operator runs the whole site.
     pub left_behind: &'static [&'static str],
     /// What the status lost with an earlier GarageCluster, and gets back.

@@ -1,9 +1,9 @@
 //! H41: makes advice ready to run, for the site and the member that a condition is about.
 
-use holdfast_crds::ids::{MemberName, is_named_in};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::remedies::Remedies;
 use holdfast_crds::operations::removal::Removal;
-use holdfast_crds::reports::conditions::{ConditionType, PoolsReason, RemovalReason};
+use holdfast_crds::reports::conditions::{ConditionType, ContentReason, RemovalReason};
 use holdfast_crds::reports::explain::{Explanation, Target};
 use holdfast_crds::reports::status::NodeLocalService;
 use holdfast_crds::resources::node::GarageNode;
@@ -28,8 +28,10 @@ pub fn step(
 ) -> String {
     let name = cluster.name_any();
     let own = nodes.iter().filter(|node| node.namespace() == cluster.namespace() && node.belongs_to(&name));
-    let members: Vec<MemberName> = own.filter_map(GarageNode::member).collect();
-    let subject = on_record(condition, cluster).or_else(|| named(condition, &members));
+    let members: Vec<MemberName> = own.clone().filter_map(GarageNode::member).collect();
+    let mut affected = own.filter(|node| is_affected(node, condition, cluster));
+    let only = affected.next().filter(|_| affected.next().is_none());
+    let subject = on_record(condition, cluster).or_else(|| only?.member());
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
     let is_new = cluster.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"))
         && cluster.factor_change().is_none();
@@ -41,6 +43,18 @@ pub fn step(
 fn operands(cluster: &GarageCluster, member: Option<&MemberName>) -> (String, String) {
     let site = format!("-n {} {}", cluster.namespace().unwrap_or_default(), cluster.name_any());
     (site, member.map_or_else(|| "MEMBER".to_owned(), MemberName::to_string))
+}
+
+/// Whether the status names this member as a cause of the condition.
+fn is_affected(node: &GarageNode, condition: &Condition, cluster: &GarageCluster) -> bool {
+    if condition.reason == ContentReason::ScrubFailed.as_str() {
+        return cluster
+            .content_proof()
+            .is_some_and(|it| it.failures().any(|(id, _)| node.node_id() == Some(id)));
+    }
+    let affected = cluster.details().and_then(|details| details.affected_member.clone());
+    condition.type_ == ConditionType::NodeLocalPoolsReady.as_str()
+        && affected.is_some_and(|name| node.member().is_some_and(|member| member.to_string() == name))
 }
 
 /// The member of the hold, the replacement or the removal that a condition reports on.
@@ -57,18 +71,6 @@ fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberNam
         }
     };
     cluster.service().filter(|maintenance| is(kind(maintenance)))?.member_name()
-}
-
-/// The member that a message begins with, if it names no other. A report of a member that is down begins with its Pod or its Node.
-fn named(condition: &Condition, members: &[MemberName]) -> Option<MemberName> {
-    let message = &condition.message;
-    let is_down = condition.type_ == ConditionType::NodeLocalPoolsReady.as_str()
-        && [PoolsReason::NodeNotReady, PoolsReason::WaitingForMembers, PoolsReason::MarkerMissing]
-            .iter()
-            .any(|it| condition.reason == it.as_str());
-    let mut named = members.iter().filter(|member| is_named_in(message, &member.to_string()));
-    let first = named.next().filter(|member| is_down || message.starts_with(&member.to_string()))?;
-    named.next().is_none().then(|| first.clone())
 }
 
 #[cfg(test)]
@@ -90,22 +92,5 @@ mod tests {
             "message": text("CLUSTER MEMBER", "CLUSTER"), "lastTransitionTime": "2026-01-02T03:00:00Z"});
         let filled = message(&serde_json::from_value(condition).unwrap(), &cluster(&json!({}), &json!({})));
         assert_eq!(filled, text("-n objects site-a MEMBER", "-n objects site-a"));
-    }
-
-    #[test]
-    fn a_message_about_several_members_names_none() {
-        let members: Vec<MemberName> =
-            ["attic", "cellar"].into_iter().filter_map(MemberName::on_claims).collect();
-        for (reason, message, expected) in [
-            ("IdentityCollision", "cellar is down", "cellar"),
-            ("NodeNotReady", "cellar and attic are down", ""),
-            ("IdentityCollision", "a node cannot reach attic", ""),
-            ("NodeNotReady", "Node kn-1 of member attic is down", "attic"),
-        ] {
-            let condition = json!({"type": "NodeLocalPoolsReady", "status": "False", "reason": reason, "message": message,
-                "lastTransitionTime": "2026-01-02T03:00:00Z"});
-            let condition = serde_json::from_value(condition).unwrap();
-            assert_eq!(named(&condition, &members), MemberName::on_claims(expected), "{message}");
-        }
     }
 }

@@ -9,7 +9,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
@@ -17,10 +17,12 @@ use kube::api::{
 use kube::{Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
+use tokio::time::{Instant, timeout_at};
 
 use super::request::{Plan, patch};
-use super::{Error, Site};
+use super::{Error, SiteView};
+use crate::act::{self, Action, Outcome, Refusal};
 use crate::controller_runtime::admission::{self, Freed};
 
 /// A verb, a core resource, and whether that is in a namespace.
@@ -80,14 +82,10 @@ impl Api {
         admission::refusal(&answer.ok()?.err()?, freed)
     }
 
-    /// Deletes exactly this object, and with a `resource_version` only while it is unchanged.
-    pub async fn delete<K: Namespaced>(
-        &self,
-        object: &K,
-        resource_version: Option<String>,
-    ) -> Result<(), Error> {
-        let params =
-            DeleteParams::default().preconditions(Preconditions { uid: object.uid(), resource_version });
+    /// Deletes exactly this object.
+    pub async fn delete<K: Namespaced>(&self, object: &K) -> Result<(), Error> {
+        let params = DeleteParams::default()
+            .preconditions(Preconditions { uid: object.uid(), resource_version: None });
         let name = object.name_any();
         let deleted = async {
             match self.api::<K>().delete(&name, &params).await {
@@ -98,22 +96,23 @@ impl Api {
         self.call(&K::plural(&()), &name, deleted).await
     }
 
-    /// Deletes a claim whose volume a replacement has retained, while it is unchanged. That lifts its protection (N165).
-    pub async fn delete_claim(&self, claim: &PersistentVolumeClaim) -> Result<(), Error> {
-        let mut version = claim.resource_version();
-        if claim.labels().contains_key(label::PROTECTED_BY) {
-            let params =
-                PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
-            let lift = Patch::Merge(
-                json!({"metadata": {"resourceVersion": version, "labels": {label::PROTECTED_BY: null}}}),
-            );
-            let (api, name) = (self.api::<PersistentVolumeClaim>(), claim.name_any());
-            version = self
-                .call("persistentvolumeclaims", &name, api.patch(&name, &params, &lift))
-                .await?
-                .resource_version();
-        }
-        self.delete(claim, version).await
+    /// Performs an action of a disk replacement.
+    pub async fn execute(&self, action: &Action) -> Result<(), Error> {
+        let write = act::perform_on_disks(&self.client, self.manager, &self.namespace, action);
+        let late = Outcome::Unknown(format!("the API server did not answer within {} s", DEADLINE.as_secs()));
+        let outcome = tokio::time::timeout(DEADLINE, write).await.unwrap_or(late);
+        let Some(why) = outcome.failure() else { return Ok(()) };
+        let what = format!("could not {}: {}", action.name(), one_line(&why));
+        Err(match outcome {
+            Outcome::Unknown(_) | Outcome::NotExecuted(Refusal::Later(_)) => Error::unavailable(what),
+            Outcome::NotExecuted(Refusal::Conflict(_)) => Error::failed(format!("{what}; run it again")),
+            Outcome::NotExecuted(Refusal::Denied { message, .. })
+                if message.contains("admission webhook") =>
+            {
+                Error::refused(what)
+            }
+            _ => Error::failed(what),
+        })
     }
 
     /// A Node, if it exists.
@@ -127,13 +126,6 @@ impl Api {
             .call("nodes", "", kube::Api::all(self.client.clone()).list(&ListParams::default()))
             .await?
             .items)
-    }
-
-    /// Applies a merge patch to a Node.
-    pub(crate) async fn patch_node(&self, name: &str, patch: Value) -> Result<(), Error> {
-        let params = PatchParams { field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
-        let api = kube::Api::<Node>::all(self.client.clone());
-        self.call("nodes", name, api.patch(name, &params, &Patch::Merge(patch))).await.map(drop)
     }
 
     /// Whether the user has a permission on a core resource.
@@ -190,7 +182,13 @@ impl Api {
     }
 
     /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
-    pub async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Error> {
+    pub async fn write(
+        &self,
+        site: &SiteView,
+        plan: &Plan,
+        dry_run: bool,
+        last: bool,
+    ) -> Result<bool, Error> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let params =
             PatchParams { dry_run, field_manager: Some(self.manager.to_owned()), ..PatchParams::default() };
@@ -231,6 +229,17 @@ impl Api {
     ) -> kube::Api<K> {
         kube::Api::namespaced(self.client.clone(), &self.namespace)
     }
+}
+
+/// Several calls that must all be answered by `end`.
+pub(crate) async fn until<T>(
+    end: Option<Instant>,
+    calls: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let Some(end) = end else { return calls.await };
+    timeout_at(end, calls)
+        .await
+        .unwrap_or_else(|_| Err(Error::unavailable("the API server did not answer in time")))
 }
 
 fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Error {

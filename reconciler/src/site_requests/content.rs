@@ -8,8 +8,8 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use jiff::Timestamp;
 
 use super::request::{self, Change, Plan};
-use super::verdict::{self, Verdict, condition, not_yet, words};
-use super::{Error, Site};
+use super::verdict::{self, Verdict, not_yet, words};
+use super::{Error, SiteView};
 use crate::operations::content::{self, Obstacle};
 
 /// Whether the requested proof of content may still succeed. One with a failed scrub cannot.
@@ -37,7 +37,7 @@ pub(crate) fn token(at: Timestamp) -> String {
 }
 
 /// Checks that the members can scrub.
-pub(crate) fn check_enabled(site: &Site) -> Result<(), Error> {
+pub(crate) fn check_enabled(site: &SiteView) -> Result<(), Error> {
     let name = site.name();
     if site.cluster.spec.blocks.as_ref().is_some_and(|blocks| blocks.disable_scrub == Some(true)) {
         let what = format!(
@@ -50,7 +50,7 @@ pub(crate) fn check_enabled(site: &Site) -> Result<(), Error> {
 }
 
 /// Requests a proof of content. Restarting a running one may discard days of work, so it must be requested explicitly.
-pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
+pub fn request(site: &SiteView, again: bool, now: Timestamp) -> Result<Plan, Error> {
     let (name, arguments) = (site.name(), site.arguments());
     check_enabled(site)?;
     if is_running(&site.cluster) && !again {
@@ -69,16 +69,13 @@ pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> 
 }
 
 /// The verdict of `wait --for content`.
-pub fn verdict(site: &Site) -> Verdict {
+pub fn verdict(site: &SiteView) -> Verdict {
     if is_pending(&site.cluster) {
         return Verdict::Waiting("the operator has not seen the request yet".to_owned());
     }
     let request = format!("request one with `kubectl holdfast verify{} --content`", site.arguments());
-    let is = |reason: ContentReason| {
-        condition(&site.cluster, ConditionType::ContentVerified)
-            .is_some_and(|it| it.reason == reason.as_str())
-    };
-    match condition(&site.cluster, ConditionType::ContentVerified) {
+    let is = |reason: ContentReason| site.cluster.has_reason(ConditionType::ContentVerified, reason);
+    match site.cluster.condition(ConditionType::ContentVerified) {
         None => Verdict::Nothing(format!("no proof of content is requested; {request}")),
         Some(it) if it.status == "True" => Verdict::Reached(words(it)),
         Some(it) if is(ContentReason::Outdated) => Verdict::Nothing(format!("{}; {request}", words(it))),

@@ -17,7 +17,7 @@ use kube::ResourceExt as _;
 
 use super::backend::is_pod_of;
 pub use super::backend::node_of;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::notice::{Notice, Reason};
 
 /// The conditions that, when True, permit stopping a machine or wiping a disk.
@@ -83,13 +83,13 @@ impl Machines {
     }
 
     /// H30: a notice for a storage member other than `held` whose Garage does not run.
-    pub fn other_stopped(&self, site: &Site, held: &MemberName) -> Option<Notice> {
+    pub fn other_stopped(&self, site: &SiteView, held: &MemberName) -> Option<Notice> {
         let (other, _) = stored(site).find(|(other, _)| other != held && !self.runs(other))?;
         Some(Notice::new(Reason::StatusOutdated, format!("Garage is not running on {other}")))
     }
 
     /// The machines that are down, and whether the status is outdated.
-    pub fn notices(&self, site: &Site) -> Vec<Notice> {
+    pub fn notices(&self, site: &SiteView) -> Vec<Notice> {
         let held = site
             .cluster
             .service()
@@ -116,7 +116,7 @@ impl Machines {
     }
 
     /// The first fact that contradicts a condition of [`PERMISSIONS`] that is True.
-    fn change(&self, site: &Site) -> Option<String> {
+    fn change(&self, site: &SiteView) -> Option<String> {
         let status = site.cluster.status.as_ref()?;
         let granted = |kind: ConditionType| status.condition(kind.as_str()).filter(|c| c.status == "True");
         let oldest = PERMISSIONS.into_iter().filter_map(granted).map(|c| c.observed_generation).min()?;
@@ -200,14 +200,14 @@ impl Machines {
 }
 
 /// The members that have a role.
-fn stored(site: &Site) -> impl Iterator<Item = (MemberName, &GarageNode)> {
+fn stored(site: &SiteView) -> impl Iterator<Item = (MemberName, &GarageNode)> {
     let in_layout = site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout));
     in_layout.filter_map(|node| Some((node.member()?, node)))
 }
 
 /// What the status itself says of a machine that is down, for a user who cannot read Nodes.
-pub fn down_by_status(site: &Site) -> Option<Notice> {
-    let pools = site.cluster.status.as_ref()?.condition(ConditionType::NodeLocalPoolsReady.as_str())?;
+pub fn down_by_status(site: &SiteView) -> Option<Notice> {
+    let pools = site.cluster.condition(ConditionType::NodeLocalPoolsReady)?;
     (pools.reason == PoolsReason::NodeNotReady.as_str())
         .then(|| Notice::new(Reason::NodeDown, &pools.message))
 }
@@ -220,8 +220,8 @@ mod tests {
     use super::*;
     use crate::testing::fixtures::objects::{cluster, member, node, pod, service, status};
 
-    fn site(status: &Value) -> Site {
-        Site::new(cluster(&json!({}), status), (1..=3).map(member).collect())
+    fn site(status: &Value) -> SiteView {
+        SiteView::new(cluster(&json!({}), status), (1..=3).map(member).collect())
     }
 
     /// Three healthy machines after a change of the Pod and the Node of `kn-1`; null removes either.
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_storage_node_outside_of_the_pools_is_compared_by_its_run() {
-        let site = Site::new(cluster(&json!({}), &status("DisruptionAllowed", "True")), Vec::new());
+        let site = SiteView::new(cluster(&json!({}), &status("DisruptionAllowed", "True")), Vec::new());
         assert_eq!(machines(|_, _| ()).change(&site), None);
         for (machines, change) in changes() {
             assert!(machines.change(&site).unwrap().contains("0101010101010101"), "{change}");

@@ -18,4 +18,4 @@ pub mod writers;
 
 pub use self::api::Api;
 pub use self::error::{Error, ErrorKind};
-pub use self::site::{Inventory, Site};
+pub use self::site::{Inventory, SiteView};

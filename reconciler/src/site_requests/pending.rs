@@ -1,5 +1,6 @@
 //! Pending requests: annotations that the operator has not yet reflected in the status.
 
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::requests::{HoldRequest, ReplaceRequest, RequestKind};
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason};
@@ -51,6 +52,12 @@ pub fn is_hold_requested(cluster: &GarageCluster) -> bool {
     })
 }
 
+/// Whether this member's Garage has ended, and its hold is still requested.
+pub fn is_out(cluster: &GarageCluster, member: &MemberName) -> bool {
+    let hold = cluster.service().filter(|it| it.member_name().as_ref() == Some(member));
+    hold.is_some_and(|it| it.phase == ServicePhase::OutOfService) && is_hold_requested(cluster)
+}
+
 /// Whether a hold or replacement request is set but has no effect: it came with the cluster's manifest, or is completed.
 pub fn is_spent(cluster: &GarageCluster, key: &str) -> bool {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.as_ref());
@@ -84,8 +91,7 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
 fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
     let Some(status) = cluster.status.as_ref() else { return false };
     if asked.parse::<HoldRequest>().is_err() {
-        let condition = status.condition(ConditionType::NodeLocalOutOfService.as_str());
-        return condition.is_some_and(|c| c.reason == OutOfServiceReason::Refused.as_str());
+        return cluster.has_reason(ConditionType::NodeLocalOutOfService, OutOfServiceReason::Refused);
     }
     let over = status
         .node_local_service

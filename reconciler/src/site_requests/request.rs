@@ -11,10 +11,12 @@ use holdfast_crds::resources::managers::manifest_tool;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Rule, Version};
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::act::{self, Action, Target};
 use crate::site_requests::Error;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::pending::is_spent;
 use crate::site_requests::writers;
 
@@ -37,11 +39,22 @@ pub struct Plan {
     pub cost: &'static str,
 }
 
+impl Plan {
+    /// The operator's write of the annotations.
+    pub(crate) fn action(self, site: &SiteView) -> Action {
+        Action::Annotate {
+            target: Target::namespaced(act::Kind::GarageCluster, site.namespace(), &site.cluster.name_any()),
+            resource_version: site.cluster.resource_version().unwrap_or_default(),
+            annotations: [(self.key, self.value)].into_iter().chain(self.also).collect(),
+        }
+    }
+}
+
 /// An annotation that changes together with the request; `None` removes it.
 pub type Also = (&'static str, Option<String>);
 
 /// Takes a member out of service. The same write removes a replacement request that is in the way.
-pub fn hold(site: &Site, member: &str) -> Result<Plan, Error> {
+pub fn hold(site: &SiteView, member: &str) -> Result<Plan, Error> {
     let member_name = name_of(find(site, member)?);
     let also = superseded(site, &member_name).into_iter().chain(left_acknowledgement(site)).collect();
     let mut plan = plan(
@@ -58,7 +71,7 @@ pub fn hold(site: &Site, member: &str) -> Result<Plan, Error> {
 }
 
 /// Takes a broken member out of service, for which no proof is possible. The request names its exact identity.
-pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Error> {
+pub fn hold_unverified(site: &SiteView, member: &str) -> Result<Plan, Error> {
     let node = find(site, member)?;
     let member_name = name_of(node);
     let Some(identity) = node.status.as_ref().and_then(|s| s.node_id) else {
@@ -97,19 +110,19 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Error> {
 }
 
 /// The acknowledgement of an earlier hold, beside which admission would refuse a new one.
-fn left_acknowledgement(site: &Site) -> Option<Also> {
+fn left_acknowledgement(site: &SiteView) -> Option<Also> {
     let left = site.cluster.annotation(key::OUT_OF_SERVICE).is_none()
         && site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).is_some();
     left.then_some((key::ACKNOWLEDGE_UNVERIFIED, None))
 }
 
 /// The replacement that is requested.
-pub fn requested_replacement(site: &Site) -> Option<ReplaceRequest> {
+pub fn requested_replacement(site: &SiteView) -> Option<ReplaceRequest> {
     site.cluster.annotation(key::REPLACE_IDENTITY)?.parse().ok()
 }
 
 /// Whether the status shows that this replacement is complete.
-pub(crate) fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
+pub(crate) fn is_completed(site: &SiteView, request: &ReplaceRequest) -> bool {
     site.cluster
         .service()
         .is_some_and(|maintenance| validate::Service::from(maintenance).has_replaced(request))
@@ -117,14 +130,14 @@ pub(crate) fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
 
 /// The replacement request that a hold of this member removes: a completed one, or its own. Admission refuses that once the
 /// replacement has begun.
-fn superseded(site: &Site, member: &str) -> Option<Also> {
+fn superseded(site: &SiteView, member: &str) -> Option<Also> {
     let request = requested_replacement(site)?;
     (is_completed(site, &request) || request.pair.to_string() == member)
         .then_some((key::REPLACE_IDENTITY, None))
 }
 
 /// The warning that goes with [`superseded`].
-fn of_superseded(site: &Site, member: &str) -> Option<String> {
+fn of_superseded(site: &SiteView, member: &str) -> Option<String> {
     let (key, _) = superseded(site, member)?;
     Some(if is_completed(site, &requested_replacement(site)?) {
         format!(
@@ -139,7 +152,7 @@ fn of_superseded(site: &Site, member: &str) -> Option<String> {
 }
 
 /// Ends a hold.
-pub fn release(site: &Site) -> Result<Plan, Error> {
+pub fn release(site: &SiteView) -> Result<Plan, Error> {
     let Some(held) = site.cluster.annotation(key::OUT_OF_SERVICE) else {
         return Err(Error::nothing(format!("{} has no hold to release", site.name())));
     };
@@ -165,7 +178,7 @@ pub fn release(site: &Site) -> Result<Plan, Error> {
 }
 
 /// Replaces a member's identity by the one that its new disk has.
-pub fn replace(site: &Site, member: &str) -> Result<Plan, Error> {
+pub fn replace(site: &SiteView, member: &str) -> Result<Plan, Error> {
     let node = find(site, member)?;
     let member_name = name_of(node);
     let Some(old) = node.status.as_ref().and_then(|s| s.node_id) else {
@@ -198,7 +211,7 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Error> {
 }
 
 /// Whether a condition reports a process with another identity than its recorded one, or a machine that another one may succeed.
-fn shows_new_identity(site: &Site) -> bool {
+fn shows_new_identity(site: &SiteView) -> bool {
     let reasons = [
         OutOfServiceReason::DifferentIdentity.as_str(),
         PoolsReason::WaitingForReplacement.as_str(),
@@ -212,7 +225,7 @@ fn shows_new_identity(site: &Site) -> bool {
 }
 
 /// Requests a proof with a new token. Restarting a running proof may discard hours of work, so it must be requested explicitly.
-pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
+pub fn verify(site: &SiteView, again: bool, now: Timestamp) -> Result<Plan, Error> {
     if let Some(running) = running_proof(site).filter(|_| !again) {
         let since = running.started_at.map_or_default(|at| format!(" (started at {at})"));
         return Err(Error::nothing(format!(
@@ -235,12 +248,12 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Error> {
 }
 
 /// The proof that is running.
-pub fn running_proof(site: &Site) -> Option<&Verification> {
+pub fn running_proof(site: &SiteView) -> Option<&Verification> {
     site.verification().filter(|proof| proof.phase.is_active())
 }
 
 /// The patch of a plan. The resource version makes it fail if the object changed since it was validated.
-pub fn patch(site: &Site, plan: &Plan) -> Value {
+pub fn patch(site: &SiteView, plan: &Plan) -> Value {
     let mut annotations = json!({plan.key: plan.value});
     for (key, value) in &plan.also {
         annotations[key] = json!(value);
@@ -273,7 +286,7 @@ impl Change {
 }
 
 /// The member that is meant: by its name or that of its GarageNode, or else by its Node or, on claims, its Pod.
-pub fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Error> {
+pub fn find<'s>(site: &'s SiteView, word: &str) -> Result<&'s GarageNode, Error> {
     let members: Vec<&GarageNode> = site.members().filter(|m| m.member().is_some()).collect();
     if let Some(named) =
         members.iter().find(|m| name_of(m) == word || m.metadata.name.as_deref() == Some(word))
@@ -311,7 +324,7 @@ pub fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Error> {
 }
 
 /// The member that a word means.
-pub fn member_named(site: &Site, word: &str) -> Result<MemberName, Error> {
+pub fn member_named(site: &SiteView, word: &str) -> Result<MemberName, Error> {
     let node = find(site, word)?;
     node.member().ok_or_else(|| Error::failed(format!("{} has no member {word:?}", site.name())))
 }
@@ -321,7 +334,7 @@ fn name_of(node: &GarageNode) -> String {
 }
 
 /// Validates the change with the admission rules, so that a request that the webhook would reject is not sent.
-pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan, Error> {
+pub fn plan(site: &SiteView, change: Change, means: String, then: String) -> Result<Plan, Error> {
     let Change { key, value, also } = change;
     // Writing it again would silently have no effect.
     if value.is_some() && value.as_deref() == site.cluster.annotation(key) && is_spent(&site.cluster, key) {
@@ -375,7 +388,7 @@ pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<
 }
 
 /// The warning for a request that overwrites a value from a manifest.
-fn undone_by_manifest(site: &Site, key: &str, value: &str) -> Option<String> {
+fn undone_by_manifest(site: &SiteView, key: &str, value: &str) -> Option<String> {
     let entries = site.cluster.metadata.managed_fields.as_deref()?;
     let tool = manifest_tool(entries, &["metadata", "annotations", key])
         .filter(|_| site.cluster.annotation(key) != Some(value))?;
@@ -388,7 +401,7 @@ fn undone_by_manifest(site: &Site, key: &str, value: &str) -> Option<String> {
 }
 
 /// The command that removes the replacement in the way of a hold, or the hold in the way of a replacement.
-fn conflict_advice(site: &Site, asked: &str) -> String {
+fn conflict_advice(site: &SiteView, asked: &str) -> String {
     let arguments = site.arguments();
     if asked == key::REPLACE_IDENTITY {
         return format!("; end the hold with `kubectl holdfast release{arguments}`");
@@ -407,7 +420,7 @@ pub fn short(key: &str) -> &str {
 }
 
 /// Withdraws a request.
-pub fn withdraw(site: &Site, kind: RequestKind) -> Result<Plan, Error> {
+pub fn withdraw(site: &SiteView, kind: RequestKind) -> Result<Plan, Error> {
     let key = kind.key();
     if kind == RequestKind::Hold {
         return release(site);
@@ -453,15 +466,15 @@ mod tests {
     use super::*;
     use crate::testing::fixtures::objects::{cluster, id, member};
 
-    fn site(annotations: &Value, status: &Value) -> Site {
-        Site::new(cluster(annotations, status), vec![member(1), member(2), member(3)])
+    fn site(annotations: &Value, status: &Value) -> SiteView {
+        SiteView::new(cluster(annotations, status), vec![member(1), member(2), member(3)])
     }
 
     #[test]
     fn a_request_that_overwrites_a_manifest_says_what_its_return_does() {
         let mut site = site(&json!({key::VERIFY_CONTENT: "git", key::VERIFY_REDUNDANCY: "git"}), &json!({}));
-        let token = |site: &Site| verify(site, false, Timestamp::UNIX_EPOCH).unwrap().value;
-        let warnings = |site: &Site| {
+        let token = |site: &SiteView| verify(site, false, Timestamp::UNIX_EPOCH).unwrap().value;
+        let warnings = |site: &SiteView| {
             crate::site_requests::content::request(site, true, Timestamp::UNIX_EPOCH)
                 .unwrap()
                 .warnings
@@ -482,7 +495,7 @@ mod tests {
         assert!(warnings(&site).contains("make it in the manifest"));
     }
 
-    fn plain() -> Site {
+    fn plain() -> SiteView {
         site(&json!({}), &json!({}))
     }
 
@@ -511,7 +524,7 @@ mod tests {
     fn a_node_of_two_pools_must_be_named_with_its_pool() {
         let mut other = member(2);
         other.spec.node_local_pool_name = Some("slow".to_owned());
-        let site = Site::new(cluster(&json!({}), &json!({})), vec![member(2), other]);
+        let site = SiteView::new(cluster(&json!({}), &json!({})), vec![member(2), other]);
         assert!(hold(&site, "kn-2").unwrap_err().what.contains("fast/kn-2, slow/kn-2"));
         assert!(hold(&site, "fast/kn-2").is_ok());
     }

@@ -15,7 +15,7 @@ use super::notice::Notice;
 
 /// A GarageCluster with the GarageNodes of its namespace.
 #[derive(Debug, Clone)]
-pub struct Site {
+pub struct SiteView {
     /// The cluster.
     pub cluster: GarageCluster,
     /// GarageNodes; perhaps of other clusters too.
@@ -30,7 +30,7 @@ pub struct Site {
     pub(crate) damaged: Vec<String>,
 }
 
-impl Site {
+impl SiteView {
     /// The next step for a member whose disks may not be changed because it is not held.
     pub(crate) fn how_to_hold(&self, member: &MemberName) -> String {
         let (arguments, remedies) = (self.arguments(), Remedies::of(&self.cluster));
@@ -82,12 +82,7 @@ impl Site {
 
     /// Whether the condition of its hold has this reason.
     pub(crate) fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
-        let condition = self
-            .cluster
-            .status
-            .as_ref()
-            .and_then(|it| it.condition(ConditionType::NodeLocalOutOfService.as_str()));
-        condition.is_some_and(|condition| condition.reason == reason.as_str())
+        self.cluster.has_reason(ConditionType::NodeLocalOutOfService, reason)
     }
 
     /// The GarageNode of a member.

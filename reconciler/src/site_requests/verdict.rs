@@ -5,9 +5,8 @@ use holdfast_crds::operations::requests::ReplaceRequest;
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason, PoolsReason};
 use holdfast_crds::reports::explain::{Urgency, explain};
 use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
-use holdfast_crds::resources::v1beta2::GarageCluster;
 
-use super::Site;
+use super::SiteView;
 use super::pending::proof_is_pending;
 use holdfast_crds::reports::conditions::FederationVerifiedReason;
 
@@ -40,17 +39,12 @@ impl Verdict {
 }
 
 /// Why the operator does not act on this site at all (H13).
-pub fn barred(site: &Site) -> Option<String> {
+pub fn barred(site: &SiteView) -> Option<String> {
     let kinds = [ConditionType::AnotherController, ConditionType::StatusPruned].into_iter();
-    kinds.filter_map(|kind| condition(&site.cluster, kind)).find(|c| c.status == "True").map(words)
+    kinds.filter_map(|kind| site.cluster.condition(kind)).find(|c| c.status == "True").map(words)
 }
 
 type Condition = k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-/// The condition of this type.
-pub fn condition(cluster: &GarageCluster, kind: ConditionType) -> Option<&Condition> {
-    cluster.status.as_ref()?.conditions.iter().find(|c| c.type_ == kind.as_str())
-}
 
 /// A condition as its reason and its message.
 pub fn words(c: &Condition) -> String {
@@ -58,7 +52,7 @@ pub fn words(c: &Condition) -> String {
 }
 
 /// The verdict for a condition that is not True: manual action, or more waiting.
-pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
+pub fn not_yet(site: &SiteView, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
         return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
     };
@@ -74,7 +68,7 @@ pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
 }
 
 /// There is nothing to wait for. Only the administrator knows which member is meant.
-pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
+pub fn not_requested(site: &SiteView, what: &str, command: &str) -> Verdict {
     Verdict::Nothing(format!(
         "no {what} is requested; request one with `kubectl holdfast {command}{} MEMBER`",
         site.arguments()
@@ -83,27 +77,29 @@ pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
 
 /// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
 /// marker file. A machine that is still booting is waited for.
-fn blocked_return(site: &Site, maintenance: &NodeLocalService) -> Option<Verdict> {
+fn blocked_return(site: &SiteView, maintenance: &NodeLocalService) -> Option<Verdict> {
     let member = maintenance.member_name()?;
     let node = site.members().find(|node| node.member().as_ref() == Some(&member));
     if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
         return None;
     }
-    let pools = condition(&site.cluster, ConditionType::NodeLocalPoolsReady)
+    let pools = site
+        .cluster
+        .condition(ConditionType::NodeLocalPoolsReady)
         .filter(|c| c.reason != PoolsReason::NodeNotReady.as_str())?;
     let verdict = not_yet(site, Some(pools));
     matches!(verdict, Verdict::Act(_)).then_some(verdict)
 }
 
 /// For a proof.
-pub fn redundancy(site: &Site) -> Verdict {
+pub fn redundancy(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     if cluster.spec.connect_to.is_some() {
         return Verdict::Nothing(
             "this GarageCluster only connects to another cluster: run the command on the site that has the storage".to_owned(),
         );
     }
-    let c = condition(cluster, ConditionType::FullyReplicated);
+    let c = cluster.condition(ConditionType::FullyReplicated);
     // These are reported before any request is processed.
     if let Some(c) = c.filter(|c| c.reason == "SiteRoleUnset" || c.reason == "NotObserved") {
         return not_yet(site, Some(c));
@@ -119,20 +115,20 @@ pub fn redundancy(site: &Site) -> Verdict {
 }
 
 /// F17: the wait for the proofs of the other sites; `None` if there is none to wait for.
-pub(crate) fn other_sites(site: &Site) -> Option<Verdict> {
-    let verified = condition(&site.cluster, ConditionType::FederationVerified)?;
+pub(crate) fn other_sites(site: &SiteView) -> Option<Verdict> {
+    let verified = site.cluster.condition(ConditionType::FederationVerified)?;
     let is_final =
         verified.status == "True" || verified.reason == FederationVerifiedReason::UnmanagedNodes.as_str();
     (!is_final).then(|| Verdict::Waiting(format!("waiting for the other sites: {}", verified.message)))
 }
 
 /// For a hold.
-pub fn hold(site: &Site) -> Verdict {
+pub fn hold(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     let Some(asked) = cluster.annotation(key::OUT_OF_SERVICE) else {
         return not_requested(site, "hold", "hold");
     };
-    let c = condition(cluster, ConditionType::NodeLocalOutOfService);
+    let c = cluster.condition(ConditionType::NodeLocalOutOfService);
     let ours = cluster.service().is_some_and(|s| s.is_hold() && s.member() == asked);
     match c {
         Some(c) if c.status == "True" && ours => Verdict::Reached(words(c)),
@@ -144,7 +140,7 @@ pub fn hold(site: &Site) -> Verdict {
 }
 
 /// For the end of a hold.
-pub fn release(site: &Site) -> Verdict {
+pub fn release(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     if let Some(held) = cluster.annotation(key::OUT_OF_SERVICE) {
         return Verdict::Nothing(format!(
@@ -153,7 +149,7 @@ pub fn release(site: &Site) -> Verdict {
         ));
     }
     let maintenance = cluster.service();
-    let c = condition(cluster, ConditionType::NodeLocalOutOfService);
+    let c = cluster.condition(ConditionType::NodeLocalOutOfService);
     match maintenance.filter(|s| s.is_hold()) {
         None => Verdict::Reached("no member is held out of service".to_owned()),
         Some(s) if s.phase == ServicePhase::InService => {
@@ -176,11 +172,11 @@ pub fn release(site: &Site) -> Verdict {
 }
 
 /// For the replacement of an identity.
-pub fn replacement(site: &Site) -> Verdict {
+pub fn replacement(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     let maintenance = cluster.service();
     let maintenance = maintenance.filter(|s| !s.is_hold());
-    let c = condition(cluster, ConditionType::NodeLocalIdentityReplaced);
+    let c = cluster.condition(ConditionType::NodeLocalIdentityReplaced);
     let completed = |message: &str| Verdict::Reached(c.map_or_else(|| message.to_owned(), words));
     let Some(asked) = cluster.annotation(key::REPLACE_IDENTITY) else {
         return match maintenance {

@@ -5,19 +5,23 @@
 use std::time::Duration;
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::reports::status::NodeLocalService;
+
 use holdfast_reconciler::operations::replace_disk::backend::permit::hold_allows;
-use holdfast_reconciler::site_requests::pending::is_hold_requested;
+use holdfast_reconciler::site_requests::pending::is_out;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::{Failure, helper_pod, request};
 
 /// Enough for two more reconciles of the hold, even if each of them waits for a silent member.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// The site and the member, once the hold allows the step or the wait for that is over. The step itself refuses what is not allowed.
-pub(crate) async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Site, MemberName), Failure> {
+pub(crate) async fn read(
+    api: &Cluster,
+    cluster: &str,
+    word: &str,
+) -> Result<(SiteView, MemberName), Failure> {
     let mut begun: Option<Instant> = None;
     loop {
         let mut site = api.site(cluster).await?;
@@ -46,9 +50,8 @@ pub(crate) async fn read(api: &Cluster, cluster: &str, word: &str) -> Result<(Si
 }
 
 /// Why the command reads the site again. It does not wait for a member that is not even stopped.
-fn awaited(site: &Site, member: &MemberName, waited: Duration) -> Option<String> {
-    let hold = site.cluster.service().filter(|it| it.member_name().as_ref() == Some(member));
-    let is_stopped = hold.is_some_and(NodeLocalService::is_out) && is_hold_requested(&site.cluster);
+fn awaited(site: &SiteView, member: &MemberName, waited: Duration) -> Option<String> {
+    let is_stopped = is_out(&site.cluster, member);
     hold_allows(site, member)
         .err()
         .filter(|_| is_stopped && waited < LONGEST_WAIT)
@@ -65,13 +68,13 @@ mod tests {
     use super::*;
     use crate::fixtures::cluster;
 
-    fn held(phase: &str, reason: &str) -> (Site, MemberName) {
+    fn held(phase: &str, reason: &str) -> (SiteView, MemberName) {
         let at = "2026-01-02T03:00:00Z";
         let status = json!({
             "conditions": [{"type": "NodeLocalOutOfService", "status": "False", "reason": reason, "message": "why", "lastTransitionTime": at}],
             "nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-2", "operation": "OutOfService", "phase": phase, "garageNodeId": "02".repeat(32)},
         });
-        let site = Site::new(cluster(&json!({OUT_OF_SERVICE: "fast/kn-2"}), &status), Vec::new());
+        let site = SiteView::new(cluster(&json!({OUT_OF_SERVICE: "fast/kn-2"}), &status), Vec::new());
         (site, MemberName::in_pool("fast", "kn-2").unwrap())
     }
 

@@ -10,14 +10,14 @@ use holdfast_reconciler::site_requests::backend::has_claims;
 pub(crate) use holdfast_reconciler::site_requests::backend::is_pod_of;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::restore::Disk;
 use crate::{Failure, request};
 
 /// The script that prepares the disks of a held member or, with an image, the Job that does. An empty image is the default one.
 pub(crate) async fn disk_steps(
     api: &Cluster,
-    site: &Site,
+    site: &SiteView,
     word: &str,
     new: disk::New,
     keep: &[String],
@@ -40,7 +40,7 @@ pub(crate) async fn disk_steps(
 /// The spec of a Pod that can mount the disks of a held member, and those disks.
 pub(crate) async fn access(
     api: &Cluster,
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
@@ -53,12 +53,12 @@ pub(crate) async fn access(
 }
 
 /// The storage settings with which a member overrides those of its site.
-pub(crate) fn own_storage<'s>(site: &'s Site, member: &MemberName) -> Option<&'s Value> {
+pub(crate) fn own_storage<'s>(site: &'s SiteView, member: &MemberName) -> Option<&'s Value> {
     let node = site.members().find(|node| node.member().as_ref() == Some(member))?;
     node.spec.storage.as_ref().filter(|_| has_claims(member))
 }
 
 /// Whether `replace-claims` may have kept volumes of this site.
-pub(crate) fn may_keep_volumes(site: &Site) -> bool {
+pub(crate) fn may_keep_volumes(site: &SiteView) -> bool {
     site.members().filter_map(GarageNode::member).any(|member| has_claims(&member))
 }

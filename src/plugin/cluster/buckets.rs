@@ -10,7 +10,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use serde_json::json;
 
 use super::inventory::PAGE;
-use super::{Cluster, Site};
+use super::{Cluster, SiteView};
 use crate::Failure;
 
 /// How many buckets of a site `-o json` lists.
@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     /// Each site's buckets. If those of all namespaces cannot be listed, it tries the site's own, and says what is missing.
-    pub(crate) async fn buckets_of(&self, sites: &[Site]) -> Vec<Buckets> {
+    pub(crate) async fn buckets_of(&self, sites: &[SiteView]) -> Vec<Buckets> {
         let mut each = Vec::new();
         let mut everywhere = self.buckets(None).await;
         for site in sites {

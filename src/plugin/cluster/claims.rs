@@ -5,13 +5,13 @@ use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kube::api::ListParams;
 
-use super::{Cluster, Site};
+use super::{Cluster, SiteView};
 use crate::backend::claims::kept;
 use crate::{Failure, backend};
 
 impl Cluster {
     /// The long lists are read only if one of these sites has a kept volume.
-    async fn volume_inventory(&self, sites: &[&mut Site]) -> Result<Inventory, Failure> {
+    async fn volume_inventory(&self, sites: &[&mut SiteView]) -> Result<Inventory, Failure> {
         let is_kept = |volume: &&_| sites.iter().any(|site| kept::record_of(volume, site).is_some());
         let is_listed = sites.iter().any(|site| kept::listed(site).next().is_some());
         if !is_listed && !self.kept_volumes().await?.iter().any(|volume| is_kept(&volume)) {
@@ -29,8 +29,9 @@ impl Cluster {
     }
 
     /// Adds the kept volumes, or why they cannot be listed, to the sites that have members on claims.
-    pub(crate) async fn add_kept_volumes(&self, sites: &mut [Site]) {
-        let sites: Vec<&mut Site> = sites.iter_mut().filter(|site| backend::may_keep_volumes(site)).collect();
+    pub(crate) async fn add_kept_volumes(&self, sites: &mut [SiteView]) {
+        let sites: Vec<&mut SiteView> =
+            sites.iter_mut().filter(|site| backend::may_keep_volumes(site)).collect();
         if sites.is_empty() {
             return;
         }

@@ -15,7 +15,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_reconciler::site_requests;
 use holdfast_reconciler::site_requests::api::{ELSEWHERE, all};
-pub(crate) use holdfast_reconciler::site_requests::{Site, api::Namespaced};
+pub(crate) use holdfast_reconciler::site_requests::{SiteView, api::Namespaced};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// The sites that `status` shows.
-    pub(crate) async fn sites(&self, name: Option<&str>, all: bool) -> Result<Vec<Site>, Failure> {
+    pub(crate) async fn sites(&self, name: Option<&str>, all: bool) -> Result<Vec<SiteView>, Failure> {
         if let Some(name) = name {
             if all {
                 return Err(Failure::error("a name cannot be combined with --all-namespaces; use -n"));
@@ -122,20 +122,20 @@ impl Cluster {
             .map(|cluster| {
                 let own = nodes.iter().filter(|n| n.metadata.namespace == cluster.metadata.namespace);
                 let own = own.cloned().collect();
-                Site::new(cluster, own)
+                SiteView::new(cluster, own)
             })
             .collect())
     }
 
     /// One site by its name.
-    pub(crate) async fn site(&self, name: &str) -> Result<Site, Failure> {
+    pub(crate) async fn site(&self, name: &str) -> Result<SiteView, Failure> {
         let (clusters, nodes): (Api<GarageCluster>, Api<GarageNode>) = (self.api(), self.api());
         let params = ListParams::default();
         let (cluster, nodes) = futures::try_join!(
             Box::pin(self.call("garageclusters", name, clusters.get(name))),
             Box::pin(self.call("garagenodes", "", async { nodes.list(&params).await }))
         )?;
-        Ok(Site::new(cluster, nodes.items))
+        Ok(SiteView::new(cluster, nodes.items))
     }
 
     /// With a test's client.
@@ -162,7 +162,7 @@ impl Cluster {
     }
 
     /// A site's Pods, and the Nodes of these and of its members.
-    pub(crate) async fn machines(&self, site: &Site) -> Result<Machines, Failure> {
+    pub(crate) async fn machines(&self, site: &SiteView) -> Result<Machines, Failure> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let own = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), site.namespace());
@@ -211,7 +211,7 @@ impl Cluster {
     pub(crate) async fn perform(
         &self,
         name: &str,
-        plan: impl Fn(&Site) -> Result<Plan, site_requests::Error>,
+        plan: impl Fn(&SiteView) -> Result<Plan, site_requests::Error>,
         ask: bool,
         mode: Mode,
     ) -> Result<(), Failure> {
@@ -293,7 +293,7 @@ impl std::ops::Deref for Cluster {
 }
 
 /// Prints what a plan changed.
-fn print_result(site: &Site, plan: &Plan, mode: Mode) -> Result<(), Failure> {
+fn print_result(site: &SiteView, plan: &Plan, mode: Mode) -> Result<(), Failure> {
     let changes =
         [(plan.key, &plan.value)].into_iter().chain(plan.also.iter().map(|(key, value)| (*key, value)));
     let what: Vec<String> = changes
@@ -363,7 +363,7 @@ mod tests {
     #[tokio::test]
     async fn a_plan_that_changed_meanwhile_is_not_applied() {
         let (cluster, writes) = busy(1);
-        let changing = |site: &Site| {
+        let changing = |site: &SiteView| {
             let version = site.cluster.metadata.resource_version.as_deref().unwrap();
             request::verify(
                 site,
@@ -379,7 +379,7 @@ mod tests {
     #[tokio::test]
     async fn a_warning_that_quotes_a_changing_status_does_not_stop_a_request() {
         let (cluster, writes) = busy(2);
-        let quoting = |site: &Site| {
+        let quoting = |site: &SiteView| {
             let mut plan = request::verify(site, false, jiff::Timestamp::UNIX_EPOCH)?;
             plan.warnings.extend(site.cluster.metadata.resource_version.clone());
             Ok(plan)

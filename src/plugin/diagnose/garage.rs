@@ -10,8 +10,7 @@ use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason};
 use super::members::{self, Chosen, GARAGE};
 use crate::Failure;
 use crate::cli::Target;
-use crate::cluster::{Cluster, Site};
-use crate::verdict::condition;
+use crate::cluster::{Cluster, SiteView};
 use holdfast_terminal::code;
 
 /// The subcommands of Garage that open the metadata database themselves, instead of calling the running process.
@@ -43,7 +42,7 @@ pub(crate) async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -
         ));
     }
     let (site, chosen) = choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
-    let replicated = condition(&site.cluster, ConditionType::FullyReplicated);
+    let replicated = site.cluster.condition(ConditionType::FullyReplicated);
     if replicated.is_some_and(|it| may_delete_needed_blocks(&arguments.words, &it.reason)) {
         return Err(Failure::with(
             code::ACT,
@@ -66,7 +65,7 @@ pub(super) async fn choose(
     api: &Cluster,
     site: Option<&str>,
     member: Option<&str>,
-) -> Result<(Site, Chosen), Failure> {
+) -> Result<(SiteView, Chosen), Failure> {
     let name = crate::operands::site(api, site).await?;
     let (site, pods) = futures::try_join!(Box::pin(api.site(&name)), Box::pin(api.site_pods(&name)))?;
     let chosen = members::choose(&site, &pods, member)?;

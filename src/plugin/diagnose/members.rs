@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::backend::is_pod_of;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::{Failure, request};
 use holdfast_terminal::code;
 
@@ -28,7 +28,7 @@ pub(crate) struct Chosen {
 }
 
 /// The member that is named, or else a healthy one. Members that have caught up and are not about to restart come first.
-pub(crate) fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<Chosen, Failure> {
+pub(crate) fn choose(site: &SiteView, pods: &[Pod], named: Option<&str>) -> Result<Chosen, Failure> {
     let named = named.map(|word| request::member_named(site, word)).transpose()?;
     let mut members: Vec<(MemberName, &GarageNode)> =
         site.members().filter_map(|node| Some((node.member()?, node))).collect();
@@ -62,7 +62,7 @@ pub(crate) fn choose(site: &Site, pods: &[Pod], named: Option<&str>) -> Result<C
 }
 
 /// Why a running member is not healthy.
-fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Option<&'static str> {
+fn fault(site: &SiteView, member: &MemberName, node: &GarageNode, pod: &Pod) -> Option<&'static str> {
     let maintenance = site.cluster.service().filter(|maintenance| maintenance.is_under_way());
     let is_serviced = site.cluster.annotation(key::OUT_OF_SERVICE) == Some(member.to_string().as_str())
         && !holdfast_reconciler::site_requests::pending::is_spent(&site.cluster, key::OUT_OF_SERVICE)
@@ -89,7 +89,7 @@ fn fault(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> Opti
 }
 
 /// What makes a healthy member a worse choice, the worst first.
-fn drawbacks(site: &Site, member: &MemberName, node: &GarageNode, pod: &Pod) -> [bool; 3] {
+fn drawbacks(site: &SiteView, member: &MemberName, node: &GarageNode, pod: &Pod) -> [bool; 3] {
     [
         node.status.as_ref().is_some_and(|status| status.refill.is_some()),
         !pod.labels().contains_key(label::CAUGHT_UP),
@@ -144,7 +144,7 @@ mod tests {
 
         fn choose(&self, named: Option<&str>) -> Result<Chosen, Failure> {
             let nodes = serde_json::from_value(json!(self.nodes)).unwrap();
-            let site = Site::new(serde_json::from_value(self.cluster.clone()).unwrap(), nodes);
+            let site = SiteView::new(serde_json::from_value(self.cluster.clone()).unwrap(), nodes);
             choose(&site, &serde_json::from_value::<Vec<Pod>>(json!(self.pods)).unwrap(), named)
         }
     }

@@ -12,10 +12,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::cli::{Goal, WaitFlags};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operands::OfSite;
 use crate::request::{self, Change, Plan};
-use crate::verdict::{Verdict, condition, not_yet, words};
+use crate::verdict::{Verdict, not_yet, words};
 use crate::{Failure, wait};
 use holdfast_reconciler::site_requests::Error;
 
@@ -51,12 +51,12 @@ fn time_after(pods: &[Pod], now: Timestamp) -> Time {
     created.map(|created| Time::new(created.0).plus_seconds(1)).fold(Time::new(now), Time::max)
 }
 
-fn record(site: &Site) -> Option<&MemberRollout> {
+fn record(site: &SiteView) -> Option<&MemberRollout> {
     site.cluster.status.as_ref()?.member_rollout.as_ref()
 }
 
 /// Where the operator would restart no member, nothing is requested: the request would take effect at some later change of the spec.
-fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
+fn plan(site: &SiteView, at: Time, again: bool) -> Result<Plan, Error> {
     let (name, arguments) = (site.name(), site.arguments());
     let refuse = |why: String| Err(Error::refused(format!("no restart of {name} was requested: {why}")));
     let Some(record) = record(site) else {
@@ -75,7 +75,7 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
              `kubectl holdfast wait{arguments} --for next` before each one"
         ));
     }
-    let rollout = condition(&site.cluster, ConditionType::StorageRolloutReady);
+    let rollout = site.cluster.condition(ConditionType::StorageRolloutReady);
     if let Some(refused) = rollout.filter(|it| it.reason == RolloutReason::Refused.as_str()) {
         return refuse(format!(
             "fix the spec first, because the operator does not roll it out: {}",
@@ -104,7 +104,9 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
     );
     if site.cluster.spec.is_suspended() {
         plan.warnings.push("no member restarts until you unset spec.maintenance.suspended".to_owned());
-    } else if let Some(blocked) = condition(&site.cluster, ConditionType::DisruptionAllowed)
+    } else if let Some(blocked) = site
+        .cluster
+        .condition(ConditionType::DisruptionAllowed)
         .filter(|it| it.status != "True" && it.reason != DisruptionReason::TurnNotRequested.as_str())
     {
         plan.warnings
@@ -114,7 +116,7 @@ fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Error> {
 }
 
 /// `wait --for restart`.
-pub(crate) fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &SiteView) -> Verdict {
     let requested = match site.cluster.annotation(RESTART_AT).map(RestartRequest::parse) {
         Some(Ok(Some(RestartRequest(at)))) => at,
         Some(Err(why)) => return Verdict::Act(format!("{RESTART_AT} is ignored: {why}")),
@@ -131,7 +133,7 @@ pub(crate) fn verdict(site: &Site) -> Verdict {
              release that knows {RESTART_AT}"
         ));
     }
-    match condition(&site.cluster, ConditionType::StorageRolloutReady) {
+    match site.cluster.condition(ConditionType::StorageRolloutReady) {
         Some(done) if done.status == "True" => {
             Verdict::Reached(format!("the restart is complete: {}", done.message))
         }
@@ -152,16 +154,16 @@ mod tests {
     const BEFORE: &str = "2026-01-01T00:00:00Z";
     const NOW: &str = "2026-01-02T00:00:00Z";
 
-    fn site(annotation: Option<&str>, mut record: Value, reason: &str) -> Site {
+    fn site(annotation: Option<&str>, mut record: Value, reason: &str) -> SiteView {
         (record["settledGeneration"], record["observedGeneration"]) = (json!(1), json!(1));
         let condition = json!({"type": "StorageRolloutReady", "status": if reason == "Converged" { "True" } else { "False" },
             "reason": reason, "message": "the message", "lastTransitionTime": BEFORE});
         let annotations = annotation.map_or(json!({}), |value| json!({RESTART_AT: value}));
         let status = json!({"memberRollout": record, "conditions": [condition]});
-        Site::new(cluster(&annotations, &status), (1..=3).map(member).collect())
+        SiteView::new(cluster(&annotations, &status), (1..=3).map(member).collect())
     }
 
-    fn planned(site: &Site, again: bool) -> Result<Plan, Failure> {
+    fn planned(site: &SiteView, again: bool) -> Result<Plan, Failure> {
         Ok(plan(site, Time::new(NOW.parse().unwrap()), again)?)
     }
 
@@ -189,7 +191,10 @@ mod tests {
             (with(json!({"replication": {"factor": 1}})), "tolerate an interruption"),
             (with(json!({"replication": {"factor": 2}})), "tolerate an interruption"),
             (Box::new(site(None, json!({}), "Refused")), "fix the spec first"),
-            (Box::new(Site::new(cluster(&json!({}), &json!({})), Vec::new())), "does not run its members"),
+            (
+                Box::new(SiteView::new(cluster(&json!({}), &json!({})), Vec::new())),
+                "does not run its members",
+            ),
         ] {
             let failure = planned(&site, true).unwrap_err();
             assert!(failure.code == code::ACT && failure.what.contains(words), "{failure:?}");

@@ -64,7 +64,7 @@ pub(crate) async fn run(
 /// A Pod that mounts a claim delays its deletion, also after it has ended.
 pub(crate) async fn remove(api: &Cluster, name: &str) -> Result<(), Failure> {
     let Some(pod) = api.get::<Pod>(name).await? else { return Ok(()) };
-    api.delete(&pod, None).await?;
+    api.delete(&pod).await?;
     await_deletion(api, &pod).await
 }
 

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use holdfast_reconciler::operations::replace_disk::helper_pod::task::REFUSED;
 use jiff::Timestamp;
 
 use super::script;
@@ -33,11 +34,16 @@ pub(crate) const BOTH: [Program; 2] = [Program::Own, Program::Script];
 impl Program {
     /// Returns all that it printed. The script runs in `folder`, and prefers the programs in its subdirectory `first`.
     pub(crate) fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
-        let (is_done, console) = if self == Self::Own {
+        let (is_done, is_refused, console) = if self == Self::Own {
             let mut lines = Vec::new();
             let result = garage_holdfast::disks::run(task, Timestamp::now(), &mut lines);
             lines.extend(result.as_ref().err().map(ToString::to_string));
-            (result.is_ok(), lines.join("\n"))
+            let is_done = result.is_ok();
+            (
+                is_done,
+                result.is_err_and(|it| it.downcast::<garage_holdfast::disks::Refusal>().is_ok()),
+                lines.join("\n"),
+            )
         } else {
             if fs::create_dir(folder.join("tools")).is_ok() {
                 let _ = Command::new("busybox").args(["--install", "-s"]).arg(folder.join("tools")).status();
@@ -50,8 +56,13 @@ impl Program {
                 .current_dir(folder)
                 .output()
                 .unwrap();
-            (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+            (
+                output.status.success(),
+                output.status.code() == Some(REFUSED.into()),
+                String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+            )
         };
+        assert_eq!(is_refused, console.contains("Nothing was changed"), "{console}");
         if is_done { Ok(console) } else { Err(console) }
     }
 }

@@ -78,7 +78,11 @@ pub(crate) async fn run(
         Box::pin(Checker::new(api, lease).annotate(&mut sites)).await;
         inventory = Inventory::read(api).await?;
         for site in sites {
-            let notices = site.notices.iter().map(|notice| format!("{}: {}", site.name(), notice.message));
+            let notices = site
+                .notices
+                .iter()
+                .filter(|notice| notice.is_doubt())
+                .map(|notice| format!("{}: {}", site.name(), notice.message));
             inventory.doubts.extend(notices);
         }
     }

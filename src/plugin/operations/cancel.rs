@@ -6,7 +6,7 @@ use holdfast_crds::operations::operation::{Activity, Kind, Stage};
 use holdfast_crds::operations::requests::RequestKind;
 
 use crate::Failure;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operands::OfSite;
 use crate::operations::{removal, replace_disk, withdraw};
 use crate::request::{self, Mode};
@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
 }
 
 /// The activity that is meant. A step ends with its operation, except for a member's turn in a rebuild.
-fn choose(site: &Site, named: Option<Kind>) -> Result<Activity, Failure> {
+fn choose(site: &SiteView, named: Option<Kind>) -> Result<Activity, Failure> {
     let mut open = site.activities();
     open.retain(|it| named.map_or(it.parent.is_none() && it.kind != Kind::Proof, |kind| it.kind == kind));
     // These are usually waiting for the other one.
@@ -110,7 +110,7 @@ mod tests {
     use crate::fixtures::{cluster, id, member};
 
     fn chosen(annotations: &Value, named: Option<Kind>) -> Result<Kind, u8> {
-        let site = Site::new(cluster(annotations, &json!({})), (1..=3).map(member).collect());
+        let site = SiteView::new(cluster(annotations, &json!({})), (1..=3).map(member).collect());
         choose(&site, named).map(|it| it.kind).map_err(|it| it.code)
     }
 

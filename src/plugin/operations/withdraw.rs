@@ -5,7 +5,7 @@ use holdfast_crds::operations::requests::RequestKind;
 use holdfast_reconciler::site_requests::Error;
 
 use crate::Failure;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operations::factor;
 use crate::request::{self, Mode, Plan};
 pub(crate) use crate::request::{short, withdraw as any};
@@ -38,7 +38,7 @@ pub(crate) async fn run(
 }
 
 /// Withdraws the replacement of this member, and of no other. Its GarageNode may be gone.
-pub(crate) fn replacement(site: &Site, member: &str) -> Result<Plan, Error> {
+pub(crate) fn replacement(site: &SiteView, member: &str) -> Result<Plan, Error> {
     if let Some(asked) = request::requested_replacement(site).map(|request| request.pair)
         && asked.to_string() != member
         && request::member_named(site, member)? != asked
@@ -58,8 +58,8 @@ mod tests {
     use super::*;
     use crate::report::tests::{cluster, id, member, service};
 
-    fn site(annotations: &Value, status: &Value) -> Site {
-        Site::new(cluster(annotations, status), (1..=3).map(member).collect())
+    fn site(annotations: &Value, status: &Value) -> SiteView {
+        SiteView::new(cluster(annotations, status), (1..=3).map(member).collect())
     }
 
     #[test]

@@ -7,11 +7,11 @@ use holdfast_crds::operations::rpc_secret::RpcSecretPhase;
 use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
 use holdfast_crds::reports::explain::Urgency;
 use holdfast_crds::reports::status::{NodeLocalService, Time};
-use holdfast_reconciler::operations::replace_disk::text::DETAIL;
+
 use holdfast_reconciler::site_requests::notice::{Notice, Reason};
 use holdfast_terminal::style::span;
 
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::report::{Condition, Report};
 use crate::verdict;
 
@@ -48,7 +48,7 @@ pub(super) struct Doubt {
     pub(super) next: &'static str,
 }
 
-fn doubt(site: &Site) -> Option<Doubt> {
+fn doubt(site: &SiteView) -> Option<Doubt> {
     const AGAIN: &str = "Do not stop a machine or touch a disk. Run this command again shortly; if nothing changes, read `kubectl holdfast logs --operator`.";
     const RESOLVE: &str = "Do not stop a machine or touch a disk. First resolve what is reported above.";
     let (cluster, has) = (&site.cluster, |reason| site.notices.iter().any(|it| it.reason == reason));
@@ -73,23 +73,22 @@ fn doubt(site: &Site) -> Option<Doubt> {
 }
 
 /// What is known of one site.
-pub(super) struct Facts<'a> {
-    pub(super) site: &'a Site,
+pub(super) struct Overview<'a> {
+    pub(super) site: &'a SiteView,
     pub(super) report: Report,
     pub(super) doubt: Option<Doubt>,
     pub(super) now: Time,
 }
 
-impl<'a> Facts<'a> {
-    pub(super) fn new(site: &'a Site, report: Report, now: Time) -> Self {
+impl<'a> Overview<'a> {
+    pub(super) fn new(site: &'a SiteView, report: Report, now: Time) -> Self {
         Self { site, report, doubt: doubt(site), now }
     }
 
     /// A condition, if it describes the current spec.
     pub(super) fn current(&self, kind: ConditionType) -> Option<&Condition> {
         let cluster = &self.site.cluster;
-        verdict::condition(cluster, kind)
-            .filter(|it| it.observed_generation >= cluster.metadata.generation)?;
+        cluster.condition(kind).filter(|it| it.observed_generation >= cluster.metadata.generation)?;
         self.report.conditions.iter().find(|it| it.kind == kind.as_str())
     }
 
@@ -224,8 +223,8 @@ impl<'a> Facts<'a> {
         }
         let Some(proof) = self.current(ConditionType::FullyReplicated) else { return unknown(UNREPORTED) };
         let not_yet = |why: &str| Answer { urgency: Urgency::Waiting, ..no(why) };
-        // The rest of the message is advice or detail.
-        let cause = proof.message.split("; ").next().unwrap_or_default();
+        let summary = self.site.cluster.details().and_then(|it| it.proof_summary.as_deref());
+        let cause = summary.unwrap_or(&proof.message);
         match proof.status.as_str() {
             "True" => self.silent_member().unwrap_or_else(|| self.proven(proof)),
             "False" if proof.weight == Some(Urgency::Act) => no(cause),
@@ -268,12 +267,11 @@ impl<'a> Facts<'a> {
         (is_held || condition.weight != Some(Urgency::Good)).then_some(condition)
     }
 
-    /// A disk replacement ends its message with the state of its proof, which has a line of its own.
-    fn without_proof<'m>(&self, message: &'m str) -> &'m str {
-        let is_of_proof = |detail: &str| {
-            self.current(ConditionType::FullyReplicated).is_some_and(|it| detail.ends_with(&it.message))
-        };
-        message.split_once(DETAIL).filter(|(_, detail)| is_of_proof(detail)).map_or(message, |(step, _)| step)
+    /// The message of an operation's condition. The state of the proof that a disk replacement waits for has a line of its own.
+    fn progress<'s>(&'s self, own: &'s Condition) -> &'s str {
+        let progress =
+            self.site.cluster.disk_progress().filter(|_| own.kind == ConditionType::DiskReplaced.as_str());
+        progress.filter(|it| it.waits_for_proof).map_or(&own.message, |it| &it.position)
     }
 
     /// One line for each open operation.
@@ -291,7 +289,7 @@ impl<'a> Facts<'a> {
             format!(
                 "{}: {}{}",
                 it.kind.word(),
-                progress.map_or(it.what.as_str(), |own| self.without_proof(&own.message)),
+                progress.map_or(it.what.as_str(), |own| self.progress(own)),
                 age.unwrap_or_default()
             )
         })

@@ -12,7 +12,7 @@ use holdfast_crds::reports::snapshots::SnapshotState;
 use holdfast_reconciler::site_requests::machines::PERMISSIONS;
 use holdfast_reconciler::site_requests::notice::Reason;
 
-use super::answers::Facts;
+use super::answers::Overview;
 use crate::backend::claims::kept::State;
 use crate::operations::content;
 use crate::report::Condition;
@@ -44,7 +44,7 @@ impl Concern {
 }
 
 /// The most urgent first.
-pub(super) fn all(facts: &Facts<'_>) -> Vec<Concern> {
+pub(super) fn all(facts: &Overview<'_>) -> Vec<Concern> {
     let notices = facts.report.notices.chunk_by(|a, b| a.reason == b.reason).filter_map(|same| {
         let reason = same.first()?.reason;
         let urgency =
@@ -58,7 +58,7 @@ pub(super) fn all(facts: &Facts<'_>) -> Vec<Concern> {
 }
 
 /// A fault comes before the open operation, that before a warning, and a missing proof last.
-pub(super) fn next(facts: &Facts<'_>, concerns: &[Concern]) -> String {
+pub(super) fn next(facts: &Overview<'_>, concerns: &[Concern]) -> String {
     let of = |urgency| concerns.iter().filter(move |it| it.urgency == urgency);
     let step = |urgency| of(urgency).find_map(|it| it.next.as_deref());
     let proof = facts
@@ -84,7 +84,7 @@ pub(super) fn next(facts: &Facts<'_>, concerns: &[Concern]) -> String {
     steps.into_iter().flatten().next().unwrap_or("Nothing.").to_owned()
 }
 
-fn of_conditions(facts: &Facts<'_>) -> Vec<Concern> {
+fn of_conditions(facts: &Overview<'_>) -> Vec<Concern> {
     let is_own = |c: &Condition| facts.operations().any(|it| it.kind.condition().as_str() == c.kind);
     let mut conditions: Vec<&Condition> = facts.report.conditions.iter().collect();
     conditions.sort_by_key(|c| {
@@ -103,15 +103,15 @@ fn of_conditions(facts: &Facts<'_>) -> Vec<Concern> {
         (!is_told_elsewhere(facts, c, urgency, is_own(c)))
             .then(|| Concern { next: c.next.clone(), ..Concern::new(urgency, &c.reason, what) })
     };
-    // The operator appends to this message what is wrong but stops no member, such as a claim that does not grow.
+    // Otherwise the message of that condition is shown, which includes them.
     let converged = facts.current(ConditionType::NodeLocalPoolsReady).filter(|it| it.status == "True");
-    let remarks = converged.and_then(|it| it.message.split_once("; "));
-    let remarks = remarks.map(|(_, remarks)| Concern::new(Waiting, "members", remarks.to_owned()));
+    let details = converged.and(facts.site.cluster.details()).filter(|it| !it.warnings.is_empty());
+    let remarks = details.map(|it| Concern::new(Waiting, "members", it.warnings.join("; ")));
     conditions.into_iter().filter_map(concern).chain(remarks).collect()
 }
 
 /// Whether a condition only repeats an answer, an open operation or another condition.
-fn is_told_elsewhere(facts: &Facts<'_>, c: &Condition, urgency: Urgency, is_own: bool) -> bool {
+fn is_told_elsewhere(facts: &Overview<'_>, c: &Condition, urgency: Urgency, is_own: bool) -> bool {
     use ConditionType::{
         DisruptionAllowed, FullyReplicated, NodeLocalPoolsReady, Ready, StorageRolloutReady,
     };
@@ -138,7 +138,7 @@ fn is_told_elsewhere(facts: &Facts<'_>, c: &Condition, urgency: Urgency, is_own:
     }
 }
 
-fn of_disks(facts: &Facts<'_>) -> Vec<Concern> {
+fn of_disks(facts: &Overview<'_>) -> Vec<Concern> {
     let mut disks: Vec<_> = facts.report.disks.iter().collect();
     // The fullest disk speaks for the others.
     disks.sort_by_key(|it| {
@@ -155,7 +155,7 @@ fn of_disks(facts: &Facts<'_>) -> Vec<Concern> {
 }
 
 /// What no condition reports.
-fn of_records(facts: &Facts<'_>) -> Vec<Concern> {
+fn of_records(facts: &Overview<'_>) -> Vec<Concern> {
     let report = &facts.report;
     let buckets = || report.buckets.iter().flat_map(|it| &it.items);
     let quotas = buckets().filter_map(|it| {

@@ -10,7 +10,7 @@ use holdfast_terminal::disks::Space;
 use holdfast_terminal::nodes::{Node, State};
 use holdfast_terminal::style::{Cell, Style};
 
-use super::answers::Facts;
+use super::answers::Overview;
 use crate::operations::content;
 use crate::table::gateway_state;
 
@@ -18,7 +18,7 @@ use crate::table::gateway_state;
 const ROWS: usize = 6;
 
 /// The table with its head, and a line about the rows that do not fit. Those that are not well are kept first.
-pub(super) fn rows(facts: &Facts<'_>, style: Style) -> (Vec<Vec<Cell>>, String) {
+pub(super) fn rows(facts: &Overview<'_>, style: Style) -> (Vec<Vec<Cell>>, String) {
     let members = facts.report.nodes.iter().filter(|it| it.state != State::Remote);
     let gateways = facts.report.gateways.iter().map(|it| {
         let state = if facts.unobserved().is_some() { unknown() } else { gateway_state(it.state) };
@@ -44,7 +44,7 @@ fn unknown() -> Cell {
     Cell("unknown".to_owned(), Some(Waiting))
 }
 
-fn member(facts: &Facts<'_>, node: &Node, style: Style) -> [Cell; 6] {
+fn member(facts: &Overview<'_>, node: &Node, style: Style) -> [Cell; 6] {
     let name = node.member.clone().or_else(|| node.node_id.map(|id| id.short())).unwrap_or_default();
     let cell = |word: &str, urgency| Cell(word.to_owned(), Some(urgency));
     let state = match (node.connected, node.observed) {

@@ -16,23 +16,23 @@ use holdfast_terminal::buckets::Buckets;
 use holdfast_terminal::style::{Cell, Style, columns};
 use jiff::Timestamp;
 
-use self::answers::{Answer, Facts};
+use self::answers::{Answer, Overview};
 use self::concerns::Concern;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::report;
 
 /// One screen for a single site, or one line for each of several.
-pub(crate) fn show(sites: &[Site], buckets: &[Buckets], style: Style, now: Timestamp) -> String {
+pub(crate) fn show(sites: &[SiteView], buckets: &[Buckets], style: Style, now: Timestamp) -> String {
     let reports = sites.iter().zip(report::of_sites(sites, buckets));
-    let all: Vec<Facts<'_>> =
-        reports.map(|(site, report)| Facts::new(site, report, Time::new(now))).collect();
+    let all: Vec<Overview<'_>> =
+        reports.map(|(site, report)| Overview::new(site, report, Time::new(now))).collect();
     match all.as_slice() {
         [one] => screen(one, style),
         several => list(several, style),
     }
 }
 
-fn screen(facts: &Facts<'_>, style: Style) -> String {
+fn screen(facts: &Overview<'_>, style: Style) -> String {
     let (report, concerns) = (&facts.report, concerns::all(facts));
     let answer = |it: Answer| vec![Cell(format!("{}: {}", it.word, it.why), Some(it.urgency))];
     let lines = |urgency| -> Vec<Cell> {
@@ -80,8 +80,8 @@ fn screen(facts: &Facts<'_>, style: Style) -> String {
     parts.join("\n")
 }
 
-fn list(all: &[Facts<'_>], style: Style) -> String {
-    let all: Vec<(&Facts<'_>, Vec<Concern>)> = all.iter().map(|it| (it, concerns::all(it))).collect();
+fn list(all: &[Overview<'_>], style: Style) -> String {
+    let all: Vec<(&Overview<'_>, Vec<Concern>)> = all.iter().map(|it| (it, concerns::all(it))).collect();
     let head = ["NAMESPACE", "NAME", "SERVED", "VERIFIED", "RUNNING", "NEEDS YOU", "WARNINGS"];
     let mut rows = vec![head.map(Cell::from).to_vec()];
     for (facts, concerns) in &all {

@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::show;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::fixtures::{cluster, id, member, service};
 
 const THEN: &str = "2026-01-02T03:00:00Z";
@@ -22,7 +22,7 @@ fn now() -> Timestamp {
 }
 
 /// Sets a field of the GarageCluster.
-fn set(mut site: Site, path: &str, value: Value) -> Site {
+fn set(mut site: SiteView, path: &str, value: Value) -> SiteView {
     let mut object = json!(site.cluster);
     *path.split('.').fold(&mut object, |it, name| match name.parse::<usize>() {
         Ok(index) => &mut it[index],
@@ -32,13 +32,13 @@ fn set(mut site: Site, path: &str, value: Value) -> Site {
     site
 }
 
-fn without(mut site: Site, kind: &str) -> Site {
+fn without(mut site: SiteView, kind: &str) -> SiteView {
     site.cluster.status.as_mut().unwrap().conditions.retain(|it| it.type_ != kind);
     site
 }
 
 /// Sets conditions, each written as `TYPE/REASON`, which is also its message.
-fn with(site: Site, conditions: &str) -> Site {
+fn with(site: SiteView, conditions: &str) -> SiteView {
     conditions.split_whitespace().fold(site, |site, both| {
         let (kind, reason) = both.split_once('/').unwrap();
         let mut site = without(site, kind);
@@ -49,28 +49,28 @@ fn with(site: Site, conditions: &str) -> Site {
     })
 }
 
-fn noticed(mut site: Site, reason: Reason) -> Site {
+fn noticed(mut site: SiteView, reason: Reason) -> SiteView {
     site.notices.push(Notice::new(reason, "the notice"));
     site
 }
 
-fn of_size(members: u8) -> Site {
+fn of_size(members: u8) -> SiteView {
     let nodes: Vec<Value> = (1..=members).map(|n| json!({"nodeId": id(n), "observed": true})).collect();
     let status = json!({"phase": "Running", "observedGeneration": 1, "readyReplicas": members, "memberHealth": nodes,
         "health": {"storageNodes": members, "storageNodesOk": members},
         "redundancy": {"verification": {"phase": "Verified", "verifiedAt": THEN}, "nodes": nodes}});
-    let site = Site::new(cluster(&json!({}), &status), (1..=members).map(member).collect());
+    let site = SiteView::new(cluster(&json!({}), &status), (1..=members).map(member).collect());
     with(
         set(site, "metadata.generation", json!(1)),
         "QuorumAtRisk/AllPartitionsQuorate FullyReplicated/Verified NodeLocalPoolsReady/Converged Ready/ClusterReady",
     )
 }
 
-fn healthy() -> Site {
+fn healthy() -> SiteView {
     of_size(3)
 }
 
-fn held() -> Site {
+fn held() -> SiteView {
     let mut site = set(healthy(), "status.nodeLocalService", service("kn-2", "OutOfService", "OutOfService"));
     site.cluster.annotations_mut().insert(key::OUT_OF_SERVICE.to_owned(), "fast/kn-2".to_owned());
     site.nodes[1].status.as_mut().unwrap().connected = false;
@@ -82,7 +82,7 @@ fn held() -> Site {
     )
 }
 
-fn replacing() -> Site {
+fn replacing() -> SiteView {
     let (mut site, at) = (set(held(), "metadata.uid", json!("uid")), Time::new(THEN.parse().unwrap()));
     let request = format!("fast/kn-2/{}", id(2));
     let record = Record::new(&site.cluster, &request.parse().unwrap(), at).at(Step::NewDisks, at);
@@ -93,11 +93,11 @@ fn replacing() -> Site {
     with(site, "DiskReplaced/Replacing")
 }
 
-fn text(site: Site) -> String {
+fn text(site: SiteView) -> String {
     show(&[site], &[], Style::PLAIN, now())
 }
 
-fn long(site: Site) -> String {
+fn long(site: SiteView) -> String {
     crate::table::show(&[site], &[], None, true, Style::PLAIN, now()).unwrap()
 }
 
@@ -110,7 +110,7 @@ fn line<'t>(text: &'t str, label: &str) -> &'t str {
 
 /// Compares the first word of the first two answers.
 #[track_caller]
-fn answers(site: Site, served: &str, verified: &str) -> String {
+fn answers(site: SiteView, served: &str, verified: &str) -> String {
     let text = text(site);
     let word = |label| line(&text, label).split(':').next().unwrap();
     assert_eq!((word("Clients served:"), word("Data verified:")), (served, verified), "{text}");
@@ -142,7 +142,8 @@ fn a_replacement_does_not_repeat_the_state_of_its_proof() {
     let mut site = with(replacing(), "FullyReplicated/Verifying DiskReplaced/Replacing");
     let own = site.cluster.status.as_mut().unwrap().conditions.last_mut().unwrap();
     own.message = "step 7 of 7; now: Verifying: FullyReplicated/Verifying".to_owned();
-    let text = answers(site, "yes", "no");
+    let progress = json!({"diskReplacement": {"position": "step 7 of 7", "waitsForProof": true}});
+    let text = answers(set(site, "status.details", progress), "yes", "no");
     assert!(
         text.matches("FullyReplicated/Verifying").count() == 1 && text.contains("step 7 of 7 ("),
         "{text}"
@@ -204,7 +205,7 @@ fn a_healthy_site_needs_nothing_but_a_proof() {
 
 #[test]
 fn a_status_that_may_be_outdated_answers_nothing_and_permits_nothing() {
-    let spoilers: [fn(Site) -> Site; 9] = [
+    let spoilers: [fn(SiteView) -> SiteView; 9] = [
         |it| noticed(it, Reason::OperatorNotRunning),
         |it| noticed(it, Reason::OperatorStarting),
         |it| noticed(it, Reason::StatusOutdated),
@@ -310,8 +311,8 @@ fn every_reason_that_needs_an_administrator_is_shown() {
 
 #[test]
 fn a_remark_about_converged_members_is_a_warning() {
-    let message = json!("all are in the layout; a claim stays smaller; a Service is foreign");
-    let text = text(set(healthy(), "status.conditions.2.message", message));
+    let details = json!({"warnings": ["a claim stays smaller", "a Service is foreign"]});
+    let text = text(set(healthy(), "status.details", details));
     assert_eq!(line(&text, "Warning:"), "a claim stays smaller; a Service is foreign");
 }
 

@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 pub(crate) use self::plan::Disk;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operands::OfMember;
 use crate::{Failure, backend, helper_pod, print, request};
 use holdfast_terminal::code;
@@ -67,7 +67,7 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
 }
 
 /// Reads the member, refuses unless its hold allows the step, and plans the Pod.
-async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Pod), Failure> {
+async fn read(api: &Cluster, arguments: &Arguments) -> Result<(SiteView, MemberName, Pod), Failure> {
     let cluster = arguments.of.site(api).await?;
     let (site, member) = Box::pin(backend::held::read(api, &cluster, arguments.of.member())).await?;
     let (spec, disks) =

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::{Failure, backend, helper_pod};
 pub(crate) use holdfast_reconciler::operations::replace_disk::backend::Disk;
 use holdfast_reconciler::operations::replace_disk::helper_pod::task::{Restore, Task};
@@ -55,7 +55,7 @@ pub(crate) struct Choice {
 
 /// The Pod. `spec` says where and as whom it runs, and `disks` are the member's. It mounts them where Garage does.
 pub(crate) fn pod(
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     mut spec: Value,
     disks: &[Disk],
@@ -105,14 +105,14 @@ pub(super) fn task([metadata, snapshots, engine]: [&str; 3], choice: &Choice, no
 }
 
 /// On claims it is the name that `replace-claims` uses too, so that only one of them works on a member.
-fn pod_name(site: &Site, member: &MemberName) -> String {
+fn pod_name(site: &SiteView, member: &MemberName) -> String {
     let node = site.members().find(|node| node.member().as_ref() == Some(member));
     let name = node.and_then(|node| node.metadata.name.clone());
     helper_pod::name(&name.unwrap_or_else(|| member.to_string().replace('/', "-")))
 }
 
 /// Where the member writes its snapshots. Garage runs in the root directory.
-fn directory(site: &Site, member: &MemberName) -> String {
+fn directory(site: &SiteView, member: &MemberName) -> String {
     let own = backend::own_storage(site, member).and_then(|storage| storage["metadataSnapshotsDir"].as_str());
     let shared = site.cluster.spec.storage.as_ref().and_then(|it| it.metadata_snapshots_dir.as_deref());
     let given = [own, shared].into_iter().flatten().find(|directory| !directory.is_empty());
@@ -123,7 +123,7 @@ fn directory(site: &Site, member: &MemberName) -> String {
 }
 
 /// The engine that the member runs with, which the spec may contradict. On a partly rebuilt site, the members differ.
-fn engine<'s>(site: &'s Site, member: &MemberName) -> Result<&'s str, Failure> {
+fn engine<'s>(site: &'s SiteView, member: &MemberName) -> Result<&'s str, Failure> {
     let identity = site.record_of(member).and_then(holdfast_crds::resources::node::GarageNode::node_id);
     let own = identity
         .filter(|_| site.cluster.rebuild().allows_changes())

@@ -212,7 +212,7 @@ fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
         "metadata": {"hostPath": "/srv/meta"}, "data": {"hostPath": "/srv/data"}});
     storage.node_local_pools[0] = serde_json::from_value(pool).unwrap();
     storage.metadata_snapshots_dir = directory.map(str::to_owned);
-    let site = Site::new(cluster, vec![member(1), member(2)]);
+    let site = SiteView::new(cluster, vec![member(1), member(2)]);
     let member_name = request::member_named(&site, "kn-2")?;
     let (spec, disks) = crate::backend::disk::access(&site, &member_name, &helper_pod::Helper::default())?;
     pod(&site, &member_name, spec, &disks, &Choice::default(), Timestamp::now()).map(|pod| json!(pod))

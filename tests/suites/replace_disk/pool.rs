@@ -44,6 +44,14 @@ pub(crate) async fn a_dead_disk_of_a_pool_is_swapped_while_the_command_waits(bed
     let mut run = admin.start("replace-disk kn-12 --yes --unverified --keep-waiting")?;
     run.prints("with --swapped").await?;
     drop(run);
+    // A script finds the open question without reading a message.
+    eventually("the status names the question", async || {
+        let name = admin
+            .kubectl("get garagecluster site-a -o jsonpath={.status.details.diskReplacement.question.name}")
+            .await?;
+        if name == "Swapped" { Ok(()) } else { Err(name.into()) }
+    })
+    .await?;
     assert!(
         admin
             .run("replace-disk kn-12 --swapped --keep-waiting", 3)

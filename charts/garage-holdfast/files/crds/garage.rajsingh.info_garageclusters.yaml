@@ -2013,6 +2013,55 @@ spec:
                 - startedAt
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              details:
+                properties:
+                  affectedMember:
+                    type: string
+                  diskReplacement:
+                    properties:
+                      position:
+                        type: string
+                      question:
+                        properties:
+                          annotation:
+                            type: string
+                          name:
+                            enum:
+                            - Unverified
+                            - NodeIsOff
+                            - Swapped
+                            type: string
+                          value:
+                            type: string
+                          why:
+                            type: string
+                        required:
+                        - annotation
+                        - name
+                        - value
+                        - why
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      waitingFor:
+                        type: string
+                      waitsForProof:
+                        type: boolean
+                    required:
+                    - position
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  failingMembers:
+                    items:
+                      type: string
+                    type: array
+                  proofSummary:
+                    type: string
+                  warnings:
+                    items:
+                      type: string
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               disruption:
                 properties:
                   disturbedAt:
@@ -7633,6 +7682,69 @@ spec:
                 required:
                 - requestToken
                 - startedAt
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              details:
+                description: What the conditions say in words, as fields. An earlier release of the operator does not write it.
+                properties:
+                  affectedMember:
+                    description: The member that keeps `NodeLocalPoolsReady` from being True, if it is the only one.
+                    type: string
+                  diskReplacement:
+                    description: The progress of the disk replacement that the operator is working on.
+                    properties:
+                      position:
+                        description: The member and the current step, in words.
+                        type: string
+                      question:
+                        description: What an administrator must confirm before the replacement continues.
+                        properties:
+                          annotation:
+                            description: The annotation that answers it.
+                            type: string
+                          name:
+                            description: Which question it is.
+                            enum:
+                            - Unverified
+                            - NodeIsOff
+                            - Swapped
+                            type: string
+                          value:
+                            description: The value that this annotation needs.
+                            type: string
+                          why:
+                            description: Why it is asked.
+                            type: string
+                        required:
+                        - annotation
+                        - name
+                        - value
+                        - why
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      waitingFor:
+                        description: What the step is waiting for, in words.
+                        type: string
+                      waitsForProof:
+                        description: Whether that is the proof on which `FullyReplicated` reports.
+                        type: boolean
+                    required:
+                    - position
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  failingMembers:
+                    description: The members that run, but fail client requests or miss writes.
+                    items:
+                      type: string
+                    type: array
+                  proofSummary:
+                    description: The message of `FullyReplicated` without its advice and its remarks. Absent if it has none.
+                    type: string
+                  warnings:
+                    description: What is wrong but stops no member, such as a claim that does not grow. The message of `NodeLocalPoolsReady` ends with these.
+                    items:
+                      type: string
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               disruption:

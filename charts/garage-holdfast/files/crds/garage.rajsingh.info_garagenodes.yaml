@@ -1179,6 +1179,15 @@ spec:
               connected:
                 description: Whether Garage reports the node as up. Always set.
                 type: boolean
+              cyclePhase:
+                description: "While the member gets a successor: `Provisioning`, `Syncing` or `Draining`."
+                type: string
+              cycleSiblingName:
+                description: The name of that successor.
+                type: string
+              cycleSiblingNodeId:
+                description: The identity of that successor.
+                type: string
               dataPartition:
                 description: Usage of the data file system.
                 properties:

@@ -97,11 +97,3 @@ impl ContentProof {
         Some(self.nodes.iter().filter(|node| node.ended_at.is_none()).map(left).sum())
     }
 }
-
-/// A shape that this release does not know is read as no record, so the request that is still set starts again.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<ContentProof>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
-}

@@ -289,10 +289,3 @@ impl GarageCluster {
         skipped_sites(self.annotation(SKIP_SITE).unwrap_or_default())
     }
 }
-
-/// The record of a later release must not make the whole cluster unreadable. Losing it is safe (F12).
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Federation>, D::Error> {
-    Ok(serde_json::from_value(Value::deserialize(deserializer)?).ok())
-}

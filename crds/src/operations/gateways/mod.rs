@@ -1,7 +1,6 @@
 //! `status.gateways`, and what a spec says about gateways. The rules are in `docs/src/rules/gateways.md`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::ids::NodeId;
 use crate::operations::rollout::MemberRollout;
@@ -170,11 +169,4 @@ impl GarageNode {
         let spec = &self.spec;
         spec.gateway == Some(true) && spec.external.is_none() && spec.backing != Some(Backing::NodeLocalPool)
     }
-}
-
-/// The record of a later release must not make the whole cluster unreadable. It is derived again from the Pods and the layout.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Box<Gateways>>, D::Error> {
-    Ok(serde_json::from_value(Value::deserialize(deserializer)?).ok())
 }

@@ -208,11 +208,3 @@ impl Volumes {
         self
     }
 }
-
-/// A record of another release counts as none. A request that is still open then begins again.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<MemberRebuild>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
-}

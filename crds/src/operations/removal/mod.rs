@@ -206,11 +206,3 @@ impl GarageCluster {
         self.member_removal().is_some_and(|record| record.removed.iter().any(|it| it.node_id == Some(id)))
     }
 }
-
-/// A record of another release counts as none, so the requests that are present are then ignored.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<MemberRemoval>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
-}

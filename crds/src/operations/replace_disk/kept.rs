@@ -2,9 +2,14 @@
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::ids::MemberName;
+use crate::names::{annotation, label};
 use crate::reports::status::Time;
+
+/// The reclaim policy of a volume that outlives its claim.
+pub const RETAIN: &str = "Retain";
 
 /// An entry of `status.keptVolumes`, and the value of the annotation `kept-for` of the volume.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -40,5 +45,18 @@ impl KeptRecord {
             one_copy: false,
             successor: None,
         }
+    }
+}
+
+impl KeptRecord {
+    /// The merge patch that keeps and marks a volume.
+    pub fn patch(&self) -> Value {
+        json!({
+            "metadata": {
+                "labels": {label::KEPT_VOLUME: "true"},
+                "annotations": {annotation::volume::KEPT_FOR: json!(self).to_string()},
+            },
+            "spec": {"persistentVolumeReclaimPolicy": RETAIN},
+        })
     }
 }

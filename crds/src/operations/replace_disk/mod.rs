@@ -8,7 +8,7 @@ mod swap;
 #[cfg(test)]
 mod tests;
 
-pub use self::kept::KeptRecord;
+pub use self::kept::{KeptRecord, RETAIN};
 pub use self::record::{Record, Step, VolumeOfClaim};
 pub(crate) use self::request::check_confirmation;
 pub use self::request::{DiskRequest, Question};

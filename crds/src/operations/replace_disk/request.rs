@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::Selection;
 use crate::ids::{KubernetesNodeName, MemberName, NodeId};
@@ -132,7 +134,7 @@ impl fmt::Display for DiskRequest {
 /// Something that only an administrator can know or decide.
 ///
 /// The answer is an annotation whose value is the member's identity and the occasion, so one that was left over confirms nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum Question {
     /// The member may be stopped without a proof.
     Unverified,

@@ -87,11 +87,3 @@ pub enum RenewalPhase {
     /// Its new Pod comes up, and gets what it missed.
     Returning,
 }
-
-/// As `disruption`: a record of another release counts as none.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<MemberRollout>, D::Error> {
-    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
-    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
-}

@@ -93,10 +93,3 @@ impl GarageCluster {
         })
     }
 }
-
-/// The record of a later release must not make the whole cluster unreadable.
-pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<RpcSecretChange>, D::Error> {
-    Ok(serde_json::from_value(serde_json::Value::deserialize(deserializer)?).ok())
-}

@@ -12,11 +12,11 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
-use serde_json::{Map, Value, json};
 
 use super::{released, separation, switch, users, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::desired::model::{OnClaims, Site};
+use crate::site::members::member::Place;
 use crate::site::members::member::{self, Member, Process, Profile, Recorded, Roster};
 use crate::site::members::record::Record;
 use crate::site::members::startup::{self, NotRunning, waits};
@@ -116,7 +116,11 @@ fn describe<'a>(
         image: &spec.image,
         withheld_image: spec.withheld_image.as_deref(),
         mounts: spec.mounts(),
-        own_status: own_status(view, record, pod),
+        place: Place {
+            kubernetes_node: pod.and_then(pods::ran_on).map(str::to_owned),
+            identity_node: None,
+            bound_volumes: volumes::bound(view, record),
+        },
         obstacle: None,
         skipped: record.is_suspended() || record.external_operation().is_some(),
         held: input.held == Some(&spec.member_name),
@@ -124,20 +128,12 @@ fn describe<'a>(
     }
 }
 
-fn own_status(view: &KubernetesView, record: &Record, pod: Option<&Pod>) -> Map<String, Value> {
-    let mut status = Map::new();
-    status.extend(pod.and_then(pods::ran_on).map(|node| ("kubernetesNode".to_owned(), node.into())));
-    let bound = volumes::bound(view, record);
-    status.extend((!bound.is_empty()).then(|| ("boundVolumes".to_owned(), json!(bound))));
-    status
-}
-
 /// N157: records where the member's identity has run. Until it runs, that is the Node which earlier releases recorded.
 fn note_identity_node(member: &mut Member<'_>, view: &KubernetesView) {
     let record = member.record.and_then(|record| view.garage_nodes.as_ref()?.get(&record.name));
     let running = member.identity().and(member.pod).and_then(pods::ran_on);
     let node = running.or_else(|| record?.identity_node());
-    member.own_status.extend(node.map(|node| ("identityNode".to_owned(), node.into())));
+    member.place.identity_node = node.map(str::to_owned);
 }
 
 fn stateful_set<'a>(view: &'a KubernetesView, spec: &OnClaims) -> Option<&'a StatefulSet> {

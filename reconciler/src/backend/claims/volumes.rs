@@ -1,7 +1,6 @@
 //! The claims of a member: which exist, and which are created or expanded (N67).
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
@@ -19,7 +18,7 @@ use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{OnClaims, Site};
 use crate::site::members::record::Record;
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 use crate::site::{Expansion, Input, SitePlan};
 
 /// How long after a refused expansion the operator tries again.
@@ -233,7 +232,7 @@ pub(super) fn plan(
 }
 
 /// Names the first claim that is smaller than the spec. The member runs all the same.
-pub(crate) fn note(condition: &mut Condition, site: &Site, input: &Input<'_>) {
+pub(crate) fn note(warnings: &mut Vec<String>, site: &Site, input: &Input<'_>) {
     let volumes = site.claims.iter().flat_map(|member| {
         member.volumes.iter().flat_map(Volumes::all).map(|volume| (volume.claim_name(member.name()), volume))
     });
@@ -256,9 +255,9 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, input: &Input<'_>) {
         })
     });
     if let Some(first) = small.next() {
-        let _ = write!(condition.message, "; {first}");
-        if let more @ 1.. = small.count() {
-            let _ = write!(condition.message, " (and {more} more)");
-        }
+        warnings.push(match small.count() {
+            0 => first,
+            more => format!("{first} (and {more} more)"),
+        });
     }
 }

@@ -9,6 +9,7 @@ use super::membership::{Member, Members};
 use super::{gate, records};
 use crate::site::desired::model::Site;
 use crate::site::members::identity;
+use crate::site::members::member::Place;
 use crate::site::members::member::{self, Profile, Roster};
 use crate::site::members::startup::{self, NotRunning, waits};
 use crate::site::pods;
@@ -76,7 +77,7 @@ pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> 
         image: &pool.image,
         withheld_image: pool.withheld_image.as_deref(),
         mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),
-        own_status: serde_json::Map::new(),
+        place: Place::default(),
         obstacle: None,
         skipped: member.skipped,
         held: member.held,

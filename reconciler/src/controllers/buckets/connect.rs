@@ -102,7 +102,7 @@ pub(super) async fn generations(shared: &Shared, name: &Name) -> Result<Generati
 
 /// F23: why a site has no say about buckets and keys. Its successor has the same evidence.
 fn given_up(cluster: &GarageCluster) -> Option<String> {
-    let ready = cluster.status.as_ref()?.condition(ConditionType::FederationReady.as_str())?;
+    let ready = cluster.condition(ConditionType::FederationReady)?;
     (ready.reason == FederationReason::SiteReplaced.as_str()).then(|| {
         format!("the site of GarageCluster {} was declared lost; see its FederationReady", Name::of(cluster))
     })

@@ -17,7 +17,7 @@ use super::read::{self, Live};
 use super::{Shared, remote_io};
 use crate::backend::{self, gateway::site_for_gateways};
 use crate::controllers::admin::{admin_clients, endpoint_client};
-use crate::decision::gateways::GatewayView;
+use crate::decision::gateways::{GatewayPlan, GatewayView};
 use crate::garage::{self, Client, Endpoint, Http, NodeState, Nodes, Role};
 use crate::observe::{self, Core, KubernetesView, Observation, PeerView};
 use crate::operations::gateways::{Answers, Finding, OwnView, Runs, Storage};
@@ -46,6 +46,15 @@ pub(super) struct Memory {
     syncs_read_at: Option<Time>,
     /// The storage node of edge gateways that answered last, and its answer.
     last: Option<(Client, Storage)>,
+}
+
+impl Memory {
+    /// Takes over what a decision leaves for the next one.
+    pub(super) fn keep(&mut self, plan: Option<&GatewayPlan>) {
+        if let Some(GatewayPlan { step, .. }) = plan.filter(|it| it.are_run) {
+            (self.runs, self.is_calm, self.refused) = (step.runs.clone(), step.is_calm, Vec::new());
+        }
+    }
 }
 
 /// What was read.

@@ -19,6 +19,8 @@ use crate::garage::Pages;
 use crate::observe::{FailedReads, Observation};
 use crate::operations::federation::Survey;
 use crate::operations::transit;
+use crate::site::resources::monitoring::MonitorPlan;
+use crate::site::runtime::layout_file;
 
 pub(super) struct Reads {
     pub(super) observation: Observation,
@@ -28,6 +30,8 @@ pub(super) struct Reads {
     pub(super) transit: Option<BlockTransit>,
     pub(super) federation: Option<Reports>,
     pub(super) gateways: Option<GatewayReads>,
+    /// Read after the gateways' clients are routed, which it must not delay.
+    pub(super) monitor: Option<MonitorPlan>,
 }
 
 impl Reads {
@@ -57,7 +61,13 @@ impl Reads {
         let transit = runs_members
             .then(|| transit::observe(&mut observation, &memory.pool, &shared.timings(), Time::new(now)))
             .flatten();
-        Self { observation, failed, pages, factor, transit, federation, gateways }
+        // A layout that was lost starts again at the same version.
+        let garage = &observation.garage;
+        memory
+            .pool
+            .saved_layout
+            .take_if(|it| Some(*it) != layout_file::to_save(garage) || layout_file::awaits_save(garage));
+        Self { observation, failed, pages, factor, transit, federation, gateways, monitor: None }
     }
 
     pub(super) fn input<'a>(
@@ -90,6 +100,7 @@ impl Reads {
                 attempts: memory.gateways.dials.attempts(),
                 refused: &memory.gateways.refused,
             }),
+            monitor: self.monitor.as_ref(),
             disk: memory.replace_disk.clone(),
             entropy: rand::random(),
             now,

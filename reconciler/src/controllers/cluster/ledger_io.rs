@@ -1,9 +1,9 @@
-//! The I/O of a site's entries in the ledger: reads the evidence before the decisions, and writes new entries after them.
+//! Reads a site's entries in the ledger, and chooses the member through which they are written.
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::Shared;
 use super::memory::Memory;
-use super::{Error, Shared};
 use crate::garage::Client;
 use crate::garage::ledger::Entry;
 use crate::observe::Observation;
@@ -13,9 +13,7 @@ use crate::site_objects::load;
 /// How long the ledger is used before it is read again. Only an administrator or a restored database removes entries.
 const REUSE: SignedDuration = SignedDuration::from_hours(1);
 /// How long after a failed call the next one is made.
-const RETRY: SignedDuration = SignedDuration::from_secs(15);
-/// The most entries that one reconcile writes.
-const AT_ONCE: usize = 8;
+pub(super) const RETRY: SignedDuration = SignedDuration::from_secs(15);
 
 /// A member with a role that the observation shows up, preferably the one that answered it.
 pub(super) fn member(shared: &Shared, observation: &Observation, memory: &Memory) -> Option<Client> {
@@ -73,35 +71,4 @@ pub(super) async fn read(shared: &Shared, observation: &Observation, memory: &mu
             }
         }
     }
-}
-
-/// Writes the first of these entries. The next reconcile plans the rest again.
-pub(super) async fn write(
-    shared: &Shared,
-    observation: &Observation,
-    entries: &[Entry],
-    memory: &mut Memory,
-) -> Result<(), Error> {
-    let Some(client) = entries.first().and_then(|_| member(shared, observation, memory)) else {
-        return Ok(());
-    };
-    for entry in entries.iter().take(AT_ONCE) {
-        shared.context.may_write()?;
-        match (client.add_to_ledger(entry).await, &mut memory.pool.evidence.ledger) {
-            (Ok(stored), Some(Ok(ledger))) => {
-                shared.context.actions.count("CreateAdminToken", "executed");
-                ledger.push(stored);
-            }
-            (outcome, ledger) => {
-                // It may have been stored, so the ledger is read again first.
-                let why = outcome.err().map_or_default(|error| error.to_string());
-                tracing::warn!(why, "could not write to the ledger in Garage; retrying");
-                shared.context.actions.count("CreateAdminToken", "unknown");
-                *ledger = Some(Err(why));
-                memory.ledger_due = Some(Timestamp::now() + RETRY);
-                break;
-            }
-        }
-    }
-    Ok(())
 }

@@ -1,12 +1,13 @@
 //! What the process remembers of a cluster between reconciliations.
 
-use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::ids::LayoutVersion;
+use holdfast_crds::reports::conditions::FederationReason;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::rollout_io;
+use super::snapshots::Copies;
 use crate::controller_runtime::clock::Clock;
-use crate::decision::Decision;
+use crate::decision::Plans;
 use crate::decision::disk::DiskMemory;
 use crate::decision::guards::Guards;
 use crate::site;
@@ -26,17 +27,16 @@ pub(super) struct Memory {
     pub last: Option<Value>,
     pub guards: Guards,
     /// The metadata snapshots that a rollout requested.
-    pub copies: rollout_io::Copies,
+    pub copies: Copies,
     /// Those that a change of the replication factor requested.
-    pub factor_copies: rollout_io::Copies,
+    pub factor_copies: Copies,
     /// The sync round of that change for which every member has accepted a tables repair.
     pub factor_repaired: Option<String>,
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
     /// The newest layout version under which it was read.
     pub ledger_layout: Option<LayoutVersion>,
-    /// The layout that the only node of the site is known to have on its disk.
-    pub saved_layout: Option<(NodeId, LayoutVersion)>,
+
     pub remote: super::remote_io::Memory,
     pub gateways: super::gateways_read::Memory,
     pub monitoring: super::monitoring_io::Memory,
@@ -61,8 +61,14 @@ impl Memory {
     }
 
     /// Takes over what a decision leaves for the next one.
-    pub(crate) fn keep(&mut self, decision: &Decision, now: Timestamp) {
-        let site = &decision.plans.site;
+    pub(crate) fn keep(&mut self, plans: &Plans, now: Timestamp) {
+        let site = &plans.site;
+        if let Some(federation) = &plans.federation {
+            use FederationReason::{Coordinated, NoWriter, NotCoordinated};
+            self.remote.is_calm = federation.dials.is_empty()
+                && matches!(federation.ready.reason, NotCoordinated | NoWriter | Coordinated);
+        }
+        self.gateways.keep(plans.gateways.as_ref());
         self.pool.seen.clone_from(&site.seen);
         self.pool.requests.clone_from(&site.requests);
         if let Some(rolling) = site.rolling.as_ref().filter(|it| it.members.is_some()) {

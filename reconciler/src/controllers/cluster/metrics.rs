@@ -17,7 +17,7 @@ use super::health_metrics::{Health, Members};
 use super::site_metrics::{Cluster, SiteMetrics, Sites};
 use crate::controllers::ActionCounter;
 use crate::observe::{GarageView, KubernetesView};
-use crate::status::Parts;
+use crate::status::NextStatus;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ResultLabel {
@@ -114,10 +114,10 @@ impl Metrics {
     }
 
     /// Records a site's status. Without `news`, it does so only if the site has no metrics yet.
-    pub(super) fn record_status(&self, namespace: &str, cluster: &str, parts: &Parts, news: bool) {
+    pub(super) fn record_status(&self, namespace: &str, cluster: &str, next: &NextStatus, news: bool) {
         self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| {
             if news || !site_metrics.is_known() {
-                site_metrics.take(parts);
+                site_metrics.take(next);
             }
         });
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use holdfast_crds::resources::v1beta2::GarageCluster;
-use kube::Client;
 use kube::runtime::controller::{Action as Requeue, Config, ReconcileReason, ReconcileRequest, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
 use tokio::sync::Mutex as AsyncMutex;
@@ -19,27 +18,23 @@ use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
 use super::{Context, NotLeading};
-use crate::controller_runtime::lease::Leadership;
 use crate::controller_runtime::spans;
 use crate::observe::kubernetes::Stores;
 use crate::operations::proof;
 use crate::site;
 use crate::site_objects::caches::{self, ClusterMeta, Wake, Wakes};
 
-mod actions;
 mod admission_io;
-mod content_io;
-mod disk_check_io;
-mod events;
-mod evidence_io;
+
+mod executor;
 mod factor_io;
 mod federation_io;
-mod gateways_io;
+mod gateways_deletion;
 mod gateways_read;
 mod health_metrics;
-mod image_trial_io;
+
 mod inputs;
-mod layout_file_io;
+
 mod ledger_io;
 mod maintenance_io;
 #[cfg(feature = "simulation")]
@@ -49,14 +44,16 @@ mod metrics;
 mod monitoring_io;
 mod needs;
 mod observation;
+mod outcomes;
 mod read;
 mod reconcile;
 mod remote_io;
-mod removal_io;
+
 mod replace_disk_io;
-mod rollout_io;
+
 mod rpc_secret_io;
 mod site_metrics;
+mod snapshots;
 mod status_write;
 
 #[cfg(feature = "simulation")]
@@ -85,9 +82,9 @@ pub struct Settings {
 /// Why a reconcile failed. The next one retries, and nothing is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The API server could not be read. The operator reports [`Self::Load`] instead, which has the cause.
-    #[error("{0} could not be read from the API server")]
-    Read(&'static str),
+    /// The GarageCluster could not be read, for this cause.
+    #[error("the GarageCluster could not be read from the API server: {0}")]
+    Read(String),
     /// The inputs of the reconcile could not be read.
     #[error("{0}")]
     Load(String),
@@ -110,7 +107,7 @@ impl Error {
     fn word(&self) -> &'static str {
         match self {
             Self::Read(_) => "not read",
-            Self::Load(why) if why.starts_with(read::UNREAD) => "not read",
+
             Self::Load(_) => "not loaded",
             Self::Status(_) => "status not written",
             Self::NotLeading => "not leading",
@@ -195,22 +192,6 @@ pub async fn run_in(
                 _ => "a watch failed".to_owned(),
             },
         }
-    }
-}
-
-/// [`run_in`] with a context of its own.
-pub async fn run(
-    client: Client,
-    namespace: Option<String>,
-    settings: Settings,
-    leadership: Leadership,
-    metrics: Metrics,
-) -> String {
-    match Context::new(client, leadership, metrics.actions()) {
-        Ok(context) => {
-            run_in(context.watching(namespace.iter().cloned().collect()), namespace, settings, metrics).await
-        }
-        Err(why) => why,
     }
 }
 

@@ -1,16 +1,15 @@
-//! Reads and writes a site's ServiceMonitor (N90). Its CRD may not exist, so it is read by name and never watched.
+//! Reads a site's ServiceMonitor (N90). Its CRD may not exist, so it is read by name and never watched.
 
 use std::time::{Duration, Instant};
 
 use holdfast_crds::reports::conditions::{Condition, ConditionType, MonitoringReason};
 use kube::api::{Api, DynamicObject};
 
+use super::Shared;
 use super::read::Live;
-use super::{Error, Shared};
-use crate::act::{Action, Answer, Object, Outcome, Refusal, Target};
+use crate::act::{Answer, Object, Outcome, Refusal, Target};
 use crate::controller_runtime::api_read;
 use crate::site::resources::monitoring::{self, Found, MonitorPlan};
-use crate::status::Parts;
 
 /// While the spec is unchanged, the ServiceMonitor is read, or a refused write repeated, at most this often.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -25,18 +24,13 @@ pub(super) struct Memory {
     settled: Option<(Instant, Condition<MonitoringReason>)>,
 }
 
-/// Sets the condition, and returns the write that is due. The condition also records that a ServiceMonitor may exist, so a site
+/// The condition, and the write that is due. The condition also records that a ServiceMonitor may exist, so a site
 /// that never asked for one causes no request.
-pub(super) async fn plan(
-    shared: &Shared,
-    live: &Live,
-    memory: &mut Memory,
-    parts: &mut Parts,
-) -> Option<Action> {
+pub(super) async fn plan(shared: &Shared, live: &Live, memory: &mut Memory) -> Option<MonitorPlan> {
     let (cluster, kind) = (&live.cluster, ConditionType::MonitoringReady);
     let id = cluster.id().filter(|_| !cluster.spec.is_suspended())?;
-    let is_reported = cluster.status.as_ref().is_some_and(|status| status.condition(kind.as_str()).is_some());
-    let step = match monitoring::wanted(cluster, &id) {
+    let is_reported = cluster.condition(kind).is_some();
+    Some(match monitoring::wanted(cluster, &id) {
         _ if !shared.settings.pools.manage => MonitorPlan::default(),
         Ok(None) if !is_reported => MonitorPlan::default(),
         Err(why) => monitoring::failed(why),
@@ -45,8 +39,7 @@ pub(super) async fn plan(
                 *memory = Memory { wanted, ..Memory::default() };
             }
             if let Some((_, condition)) = memory.settled.as_ref().filter(|(at, _)| at.elapsed() < INTERVAL) {
-                parts.set(kind, condition.clone());
-                return None;
+                return Some(MonitorPlan { condition: Some(condition.clone()), action: None });
             }
             let step = match read(shared, &monitoring::target(&id)).await {
                 Ok(found) => monitoring::plan(&id, memory.wanted.as_ref(), found, memory.written.as_deref()),
@@ -66,9 +59,7 @@ pub(super) async fn plan(
                 }
             }
         }
-    };
-    parts.set_or_remove(kind, step.condition);
-    step.action
+    })
 }
 
 async fn read(shared: &Shared, target: &Target) -> Result<Found, String> {
@@ -89,10 +80,10 @@ async fn read(shared: &Shared, target: &Target) -> Result<Found, String> {
     api_read::within(found).await.map_err(|cause| format!("{target} cannot be read: {cause}"))
 }
 
-/// Performs the write.
-pub(super) async fn act(shared: &Shared, action: &Action, memory: &mut Memory) -> Result<(), Error> {
+/// Remembers how the write ended.
+pub(super) fn note(outcome: &Outcome, memory: &mut Memory) {
     memory.settled = None;
-    match shared.context.write(action).await? {
+    match outcome {
         Outcome::Executed(Answer::Stored(stored)) => {
             memory.written = stored["metadata"]["resourceVersion"].as_str().map(str::to_owned);
         }
@@ -104,5 +95,4 @@ pub(super) async fn act(shared: &Shared, action: &Action, memory: &mut Memory) -
         // The next reconcile reads it again.
         _ => {}
     }
-    Ok(())
 }

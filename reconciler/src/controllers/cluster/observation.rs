@@ -76,8 +76,7 @@ async fn ask_members(
     // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
     // node.
     let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());
-    let ready =
-        view.cluster.status.as_ref().and_then(|it| it.condition(ConditionType::FederationReady.as_str()));
+    let ready = view.cluster.condition(ConditionType::FederationReady);
     let swaps = view
         .cluster
         .federation()

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use holdfast_crds::operations::requests::{Disruptive, RequestKind};
 use holdfast_crds::resources::parse;
 use holdfast_crds::resources::v1beta2::{GarageCluster, GarageClusterSpec};
 use http::StatusCode;
@@ -17,12 +16,9 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::Error;
-use crate::act::{Kind, Target};
+
 use crate::controller_runtime::api_read::{self, Cause};
 use crate::decision::last_edit::keep_dormant;
-
-/// How the message about a failed read begins.
-pub(super) const UNREAD: &str = "the GarageCluster could not be read from the API server";
 
 /// A GarageCluster, live.
 pub(crate) struct Live {
@@ -34,16 +30,6 @@ pub(crate) struct Live {
     pub answered_at: Option<Timestamp>,
 }
 
-impl Live {
-    /// Whether `fresh` is the same object, with the same values of the requests that `operation` depends on.
-    pub(crate) fn has_same_requests(&self, fresh: &Self, operation: Disruptive) -> bool {
-        let mut requests = RequestKind::all().filter(|kind| kind.spec().reread_before.contains(&operation));
-        fresh.cluster.metadata.uid == self.cluster.metadata.uid
-            && requests
-                .all(|kind| fresh.cluster.annotation(kind.key()) == self.cluster.annotation(kind.key()))
-    }
-}
-
 /// What is stored under its name.
 pub(crate) enum Stored {
     /// Nothing any more.
@@ -52,6 +38,11 @@ pub(crate) enum Stored {
     Whole(Live),
     /// It has a value that this release does not know. Contains only its metadata, and the field's path.
     Unreadable(Live, String),
+}
+
+/// Reads it again; `None` when it is gone.
+pub(crate) async fn again(client: &Client, cluster: &GarageCluster) -> Result<Option<Live>, Error> {
+    live(client, &cluster.namespace().unwrap_or_default(), &cluster.name_any()).await
 }
 
 /// Reads it; `None` when it is gone.
@@ -73,7 +64,7 @@ pub(crate) fn unreadable(field: &str) -> String {
 
 /// Reads what there is.
 pub(crate) async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stored, Error> {
-    let unread = |cause: Cause| Error::Load(format!("{UNREAD}: {cause}"));
+    let unread = |cause: Cause| Error::Read(cause.to_string());
     let path = GarageCluster::url_path(&(), Some(namespace));
     let read = async {
         let request =
@@ -101,9 +92,4 @@ pub(crate) async fn stored(client: &Client, namespace: &str, name: &str) -> Resu
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());
     cluster.metadata = ObjectMeta::deserialize(&raw["metadata"]).map_err(|_| unread(Cause::Malformed))?;
     Ok(Stored::Unreadable(Live { raw, cluster: Arc::new(cluster), answered_at }, field))
-}
-
-/// The cluster as the target of an action or an Event.
-pub(crate) fn target(cluster: &GarageCluster) -> Target {
-    Target::namespaced(Kind::GarageCluster, &cluster.namespace().unwrap_or_default(), &cluster.name_any())
 }

@@ -8,20 +8,18 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
+use super::executor::Executor;
 use super::inputs::Reads;
 use super::memory::Memory;
 use super::read::{self, Live, Stored};
 use super::status_write::write;
-use super::{
-    Error, Shared, actions, gateways_io, health_metrics, maintenance_io, monitoring_io, needs,
-    replace_disk_io,
-};
+use super::{Error, Shared, gateways_deletion, health_metrics, maintenance_io, monitoring_io, needs};
 use crate::backend::objects::remove_finalizer;
 use crate::controller_runtime::finalizers::waits_for;
 use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
-use crate::decision::{self, Decision, unwatched};
+use crate::decision::{self, Decision, actions, disk, unwatched};
 use crate::observe::Observation;
-use crate::operations::conflicts;
+
 use crate::operations::maintenance::is_new;
 use crate::site::resources::eviction;
 use crate::site_objects::load;
@@ -59,7 +57,9 @@ pub(super) async fn run(
     if let Some(why) = unreadable {
         close_budgets(shared, &live).await?;
         write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
-        if is_deleted && Box::pin(gateways_io::on_deletion(shared, &live, memory, Time::new(now))).await? {
+        if is_deleted
+            && Box::pin(gateways_deletion::on_deletion(shared, &live, memory, Time::new(now))).await?
+        {
             return Err(Error::Load(why));
         }
         if let Some(action) = remove_finalizer(&live.cluster).filter(|_| is_deleted) {
@@ -68,7 +68,7 @@ pub(super) async fn run(
         return Err(Error::Load(why));
     }
     if is_deleted {
-        if Box::pin(gateways_io::on_deletion(shared, &live, memory, Time::new(now))).await? {
+        if Box::pin(gateways_deletion::on_deletion(shared, &live, memory, Time::new(now))).await? {
             return Ok(Next::Active(ACTIVE));
         }
         // Garbage collection deletes the owned objects. Nothing is launched or changed during the deletion, which another
@@ -82,22 +82,27 @@ pub(super) async fn run(
     }
 
     let live = maintenance_io::protect_from_flux(shared, live).await?;
-    let reads = Box::pin(Reads::gather(shared, &live, clock, memory, now)).await;
-    let observation = &reads.observation;
-    let mut decision =
-        Box::pin(needs::resolve(shared, &reads.input(shared, &live, memory, now), decision::decide)).await?;
-    memory.keep(&decision, now);
-    gateways_io::route(shared, &reads, decision.plans.gateways.as_ref(), memory).await?;
+    let mut reads = Box::pin(Reads::gather(shared, &live, clock, memory, now)).await;
+    let plans =
+        Box::pin(needs::resolve(shared, &reads.input(shared, &live, memory, now), decision::plan)).await?;
+    memory.keep(&plans, now);
+    let executor = Executor { shared, live: &live, reads: &reads, plans: None };
+    Box::pin(executor.run(actions::urgent(plans.gateways.as_ref()).as_slice(), false, memory)).await?;
+    reads.monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring).await;
+    let (observation, input) = (&reads.observation, reads.input(shared, &live, memory, now));
+    let disk =
+        Box::pin(needs::resolve(shared, &input, |input, answers| disk::plan(input, &plans, answers))).await?;
+    if let Some(error) = &disk.unread {
+        tracing::warn!(%error, "the disk replacement waits");
+    }
+    let decision = decision::conclude(&input, plans, disk);
+    memory.replace_disk.clone_from(&decision.disk.memory);
     record_metrics(shared, &live, observation, &decision, now);
-    // The ServiceMonitor depends on no planner, and none depends on it.
-    let monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring, &mut decision.status).await;
-    let decision =
-        Box::pin(replace_disk_io::complete(shared, decision, &mut memory.replace_disk, Time::new(now))).await;
     let is_stored = write(shared, &live, &decision.status, memory, now).await?;
+    let executor = Executor { shared, live: &live, reads: &reads, plans: Some(&decision.plans) };
     if let Some(why) = &observation.kubernetes.unread {
-        // Only the budgets and the retention of claims were decided.
         if !memory.may_not_act(now) {
-            actions::on_site(shared, observation, &live, &decision.plans.site, None, memory).await?;
+            Box::pin(executor.run(&decision.actions, false, memory)).await?;
         }
         return Err(Error::Load(why.clone()));
     }
@@ -109,12 +114,8 @@ pub(super) async fn run(
         close_budgets(shared, &live).await?;
         return Ok(Next::Active(ACTIVE));
     }
-    let acted = Box::pin(actions::perform(shared, &live, &reads, &decision, is_stored, memory)).await?;
-    if let Some(action) = monitor.as_ref().filter(|_| is_stored) {
-        monitoring_io::act(shared, action, &mut memory.monitoring).await?;
-    }
-    let delay =
-        decision.requeue(acted || monitor.is_some(), &live.cluster, &shared.timings(), Time::new(now));
+    let acted = Box::pin(executor.run(&decision.actions, is_stored, memory)).await?;
+    let delay = decision.requeue(acted, &live.cluster, &shared.timings(), Time::new(now));
     Ok(delay.map_or(Next::Idle, Next::Active))
 }
 
@@ -129,10 +130,8 @@ fn record_metrics(
     let members = health_metrics::members(observation, &decision.plans.scrubs.health, Time::new(now));
     shared.metrics.health(&namespace, &name, members);
     // Without an evaluation, the status lacks the hold.
-    if decision.plans.is_evaluated
-        && let Some(next) = decision.status.applied_to(&live.cluster, &live.raw["status"], now)
-    {
-        shared.metrics.operations(&namespace, &name, conflicts::activities(&next, &observation.kubernetes));
+    if let Some(open) = decision.open.clone().filter(|_| decision.plans.is_evaluated) {
+        shared.metrics.operations(&namespace, &name, open);
     }
 }
 

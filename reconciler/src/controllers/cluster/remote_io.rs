@@ -13,10 +13,11 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Shared;
+use crate::act::Dial;
 use crate::garage::{AdminUrl, Client, Dialed, Endpoint, Http, Secret};
 use crate::observe::{Ask, GarageView, KubernetesView, Limits, observe_garage};
 use crate::operations::federation::probe::{self, Probe, Remote};
-use crate::operations::federation::{self, Attempts, Dial};
+use crate::operations::federation::{self, Attempts};
 use crate::site_objects::load;
 
 /// The time between two probes while the federation is ready.

@@ -1,19 +1,17 @@
-//! The I/O of a change of the RPC secret: reads the keys and performs its actions.
+//! Answers the needs of a change of the RPC secret.
 
 use holdfast_crds::buckets::{GarageKey, Name};
-use holdfast_crds::operations::requests::Disruptive;
-use holdfast_crds::reports::conditions::ConditionType;
-use holdfast_crds::resources::v1beta2::GarageCluster;
-use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
-use kube::{Api, ResourceExt as _};
 
-use super::read::{self, Live};
-use super::{Error, Shared, events};
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use kube::Api;
+use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
+
+use super::Shared;
 use crate::act::{FIELD_MANAGER, Kind, Object};
 use crate::controller_runtime::admission::{self, Freed};
 use crate::controller_runtime::api_read;
-use crate::node_names::Places;
-use crate::operations::rpc_secret::{Decision, Keys};
+
+use crate::operations::rpc_secret::Keys;
 
 pub(super) async fn read_keys(shared: &Shared, cluster: &GarageCluster) -> kube::Result<Keys> {
     let (client, site) = (&shared.context.client, Name::of(cluster));
@@ -58,31 +56,4 @@ pub(super) async fn try_secrets(shared: &Shared, secrets: &[Object]) -> Result<(
         }
     }
     Ok(())
-}
-
-/// Performs the actions after the status write, up to the first that fails. Returns whether the next step is due at once.
-pub(super) async fn act(
-    shared: &Shared,
-    live: &Live,
-    decision: &Decision,
-    places: &Places,
-) -> Result<bool, Error> {
-    let kind = (ConditionType::RpcSecretChanged, "RpcSecret");
-    events::publish_new_reason(shared, live, kind, decision.condition.as_ref(), places).await?;
-    if decision.actions.is_empty() {
-        return Ok(decision.record.as_ref() != live.cluster.rpc_secret_change());
-    }
-    // A withdrawal may have been stored since the cluster was read.
-    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    let fresh = read::live(&shared.context.client, &namespace, &name).await?;
-    if fresh.is_some_and(|it| live.has_same_requests(&it, Disruptive::Maintenance)) {
-        for action in &decision.actions {
-            let is_done = shared.context.write(action).await?.executed();
-            tracing::info!(cluster = name, action = action.name(), is_done, "change of the RPC secret");
-            if !is_done {
-                return Ok(false);
-            }
-        }
-    }
-    Ok(true)
 }

@@ -16,7 +16,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 
 use crate::observe::{GarageView, evaluate};
-use crate::status::Parts;
+use crate::status::NextStatus;
 use holdfast_crds::operations::federation::Federation;
 
 /// Which site.
@@ -38,7 +38,7 @@ pub(super) struct SiteMetrics {
     redundancy: Option<Redundancy>,
     maintenance: Option<NodeLocalService>,
     rollout: Option<MemberRollout>,
-    gateways: Option<Gateways>,
+    gateways: Option<Box<Gateways>>,
     /// The zone of the site that has the turn of the federation, and since when.
     turn: Option<(String, Time)>,
     /// The zones of the sites without which the federation has no majority.
@@ -53,32 +53,21 @@ pub(super) struct SiteMetrics {
 
 impl SiteMetrics {
     /// Applies a status write. Values that it does not contain are kept.
-    pub(super) fn take(&mut self, parts: &Parts) {
-        if let Some(redundancy) = parts.records.get("redundancy") {
-            self.redundancy = redundancy.clone().and_then(|value| serde_json::from_value(value).ok());
+    pub(super) fn take(&mut self, next: &NextStatus) {
+        if let Some(status) = next.known_fields() {
+            self.redundancy.clone_from(&status.redundancy);
+            self.maintenance.clone_from(&status.node_local_service);
+            self.rollout.clone_from(&status.member_rollout);
+            self.gateways.clone_from(&status.gateways);
+            let federation = status.federation.as_ref();
+            self.turn =
+                federation.and_then(Federation::holder).map(|(site, turn)| (site.zone.clone(), turn.since));
+            self.essential_sites = federation.map_or_default(|it| it.essential_sites.clone());
         }
-        if let Some(maintenance) = parts.records.get("nodeLocalService") {
-            self.maintenance = maintenance.clone().and_then(|value| serde_json::from_value(value).ok());
+        for kind in &next.removed_conditions {
+            self.conditions.remove(kind);
         }
-        if let Some(rollout) = parts.records.get("memberRollout") {
-            self.rollout = rollout.clone().and_then(|value| serde_json::from_value(value).ok());
-        }
-        if let Some(gateways) = parts.records.get("gateways") {
-            self.gateways = gateways.clone().and_then(|value| serde_json::from_value(value).ok());
-        }
-        if let Some(federation) = parts.records.get("federation") {
-            let federation: Option<Federation> =
-                federation.clone().and_then(|value| serde_json::from_value(value).ok());
-            self.turn = federation
-                .as_ref()
-                .and_then(Federation::holder)
-                .map(|(site, turn)| (site.zone.clone(), turn.since));
-            self.essential_sites = federation.map_or_default(|it| it.essential_sites);
-        }
-        for kind in &parts.removed_conditions {
-            self.conditions.remove(kind.as_str());
-        }
-        for (kind, condition) in &parts.conditions {
+        for (kind, condition) in &next.conditions {
             self.conditions.insert(kind, (condition.status, condition.reason));
         }
     }
@@ -442,10 +431,11 @@ mod tests {
 
     use super::super::metrics::Metrics;
     use super::*;
+    use crate::testing::fixtures::objects::cluster;
 
-    fn parts() -> Parts {
-        let mut parts = Parts::default();
-        parts.set(
+    fn next() -> NextStatus {
+        let mut next = NextStatus::of(&cluster(&json!({}), &json!({})));
+        next.set(
             ConditionType::FullyReplicated,
             Condition::no(FullyReplicatedReason::Partial, "m".to_owned()),
         );
@@ -460,8 +450,10 @@ mod tests {
         });
         let maintenance = json!({"pool": "fast", "kubernetesNode": "kn-1",
             "operation": "OutOfService", "phase": "Waiting", "startedAt": "2026-01-02T03:00:00Z"});
-        parts.records = [("redundancy", Some(redundancy)), ("nodeLocalService", Some(maintenance))].into();
-        parts
+        next.fields =
+            serde_json::from_value(json!({"redundancy": redundancy, "nodeLocalService": maintenance}))
+                .unwrap();
+        next
     }
 
     fn scrape(registry: &Registry) -> String {
@@ -474,7 +466,7 @@ mod tests {
     fn a_site_is_shown_as_its_status_says_and_ends_with_it() {
         let mut registry = Registry::with_prefix("garage_holdfast");
         let metrics = Metrics::register(&mut registry);
-        metrics.record_status("objects", "site-a", &parts(), false);
+        metrics.record_status("objects", "site-a", &next(), false);
         let text = scrape(&registry);
         let site = r#"namespace="objects",cluster="site-a""#;
         for line in [
@@ -536,18 +528,15 @@ mod tests {
     #[test]
     fn a_write_that_omits_a_part_keeps_its_metrics() {
         let mut site_metrics = SiteMetrics::default();
-        site_metrics.take(&parts());
-        site_metrics.take(&Parts::default());
+        site_metrics.take(&next());
+        site_metrics.take(&NextStatus::default());
         assert!(
             site_metrics.redundancy.is_some()
                 && site_metrics.maintenance.is_some()
                 && site_metrics.conditions.len() == 1
         );
-        let gone = Parts {
-            records: [("redundancy", None), ("nodeLocalService", None)].into(),
-            removed_conditions: vec!["FullyReplicated".to_owned()],
-            ..Parts::default()
-        };
+        let mut gone = NextStatus::of(&cluster(&json!({}), &json!({})));
+        gone.removed_conditions.push("FullyReplicated");
         site_metrics.take(&gone);
         assert!(
             site_metrics.redundancy.is_none()
@@ -560,7 +549,8 @@ mod tests {
     fn an_action_is_counted_by_its_kind_without_the_names_in_it() {
         let mut registry = Registry::with_prefix("garage_holdfast");
         let metrics = Metrics::register(&mut registry);
-        metrics.actions().count("LaunchRepairOperation Blocks on 0101010101010101", "executed");
+        let (node, kind) = (crate::testing::fixtures::node(1), crate::act::RepairKind::Blocks);
+        metrics.actions().count(crate::act::Action::LaunchRepair { node, kind }.label(), "executed");
         let text = scrape(&registry);
         assert!(
             text.contains(

@@ -7,23 +7,23 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 
 use super::memory::{CONTESTED, Memory};
-use super::read::{self, Live, target};
+use super::read::{self, Live};
 use super::{Error, Shared};
 use crate::act::{self, Action, Answer, Outcome, Refusal};
-use crate::status::{self, AfterConflict, Parts, StatusWrite};
+use crate::status::{self, AfterConflict, NextStatus, StatusWrite};
 
 /// H14: writes the status once. Returns false if another writer's newer evidence was kept instead.
 pub(super) async fn write(
     shared: &Shared,
     live: &Live,
-    parts: &Parts,
+    next: &NextStatus,
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<bool, Error> {
     let generation = live.cluster.metadata.generation;
-    let due = status::plan(&live.raw["status"], parts, generation, now);
+    let due = status::plan(&live.raw["status"], next, generation, now);
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    shared.metrics.record_status(&namespace, &name, parts, due.is_some());
+    shared.metrics.record_status(&namespace, &name, next, due.is_some());
     let Some(due) = due else {
         memory.last = Some(live.raw["status"].clone());
         return Ok(true);
@@ -34,14 +34,13 @@ pub(super) async fn write(
             Ok(true)
         }
         Written::Conflict => {
-            let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-            let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else {
+            let Some(fresh) = read::again(&shared.context.client, &live.cluster).await? else {
                 return Ok(false);
             };
             if fresh.cluster.metadata.uid != live.cluster.metadata.uid {
                 return Ok(false);
             }
-            match status::after_conflict(&live.raw["status"], &fresh.raw["status"], parts, generation, now) {
+            match status::after_conflict(&live.raw["status"], &fresh.raw["status"], next, generation, now) {
                 AfterConflict::FreshWins => Ok(false),
                 AfterConflict::Nothing => Ok(true),
                 AfterConflict::Retry(due) => match write_once(shared, &fresh.cluster, &due, memory).await? {
@@ -97,16 +96,10 @@ async fn keep(
     let pruned = due.pruned(&stored);
     if !pruned.is_empty() {
         let fields: Vec<_> = pruned.into_iter().take(5).collect();
-        let event = act::Event {
-            regarding: target(&live.cluster),
-            uid: live.cluster.metadata.uid.clone().unwrap_or_default(),
-            warning: true,
-            reason: ConditionType::StatusPruned.as_str().to_owned(),
-            note: format!(
-                "the API server does not store {}; install the CRDs of this release",
-                fields.join(", ")
-            ),
-        };
+        let note =
+            format!("the API server does not store {}; install the CRDs of this release", fields.join(", "));
+        let event =
+            act::Event::new(&live.cluster, true, ConditionType::StatusPruned.as_str().to_owned(), note);
         if let Ok(outcome) = shared.context.write(&Action::Event(event)).await
             && !outcome.executed()
         {

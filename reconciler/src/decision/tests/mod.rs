@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod admin_token;
+mod disks;
 mod evidence;
 mod federated;
 mod ready;

@@ -1,27 +1,24 @@
 //! A site with three members on claims and a budget.
 
-use holdfast_crds::names::annotation::cluster::{
-    CHANGE_RPC_SECRET, OUT_OF_SERVICE, REPLACE_DISK, REPLACE_DISK_REQUEST,
-};
-use holdfast_crds::operations::replace_disk::{Record, Step};
-use holdfast_crds::reports::conditions::ConditionType::{
-    DiskReplaced, DisruptionAllowed, NodeLocalOutOfService, RpcSecretChanged,
-};
+use holdfast_crds::names::annotation::cluster::{CHANGE_RPC_SECRET, OUT_OF_SERVICE, REPLACE_DISK_REQUEST};
+use holdfast_crds::operations::replace_disk::Step;
+use holdfast_crds::reports::conditions::ConditionType::{DiskReplaced, DisruptionAllowed, RpcSecretChanged};
 use holdfast_crds::reports::conditions::{Condition, OutOfServiceReason};
-use holdfast_crds::reports::status::Time;
+
 use serde_json::json;
 
 use super::{expect, patch};
-use crate::act::Kind;
-use crate::decision::disk::{self, DiskMemory};
+use crate::act::{Action, Kind};
+use crate::decision::actions::Source;
+use crate::decision::disk;
 use crate::decision::guards::Guards;
-use crate::decision::{Answers, Decision, Need, Undecided, decide, proofs, status};
-use crate::operations::maintenance::hold::HOW_TO_RELEASE;
+use crate::decision::{Answers, Decision, Need, conclude, plan, proofs, status};
+
+use crate::operations::replace_disk::Read;
 use crate::operations::replace_disk::next::Next;
-use crate::operations::replace_disk::{Action, Found, Inquiry, Work};
+use crate::site_requests::Error;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Error, Site};
-use crate::status::Parts;
+
 use crate::testing::sim::pools::{World, id, now};
 use crate::testing::sim::reconcile::evictable;
 
@@ -45,10 +42,7 @@ pub(super) fn requested(key: &str, value: &str) -> World {
 }
 
 fn need(world: &World, answers: &Answers) -> Option<Need> {
-    decide(&world.scene().input(), answers).err().map(|undecided| match undecided {
-        Undecided::Needs(need) => need,
-        Undecided::Unwritable(why) => panic!("{why}"),
-    })
+    plan(&world.scene().input(), answers).err()
 }
 
 #[test]
@@ -63,10 +57,10 @@ fn only_an_operation_needs_a_further_read() {
 
 #[test]
 fn the_status_names_an_operation_only_while_it_is_open() {
-    let named = |mut world: World| world.reconcile(&world.scene()).status.records.remove("operation");
-    assert_eq!(named(requested(CHANGE_RPC_SECRET, "one")), Some(Some(json!("change-rpc-secret"))));
-    assert_eq!(named(requested(OUT_OF_SERVICE, MEMBER)), Some(Some(json!("hold"))));
-    assert_eq!(named(caught_up()), Some(None));
+    let named = |mut world: World| world.reconcile(&world.scene()).status.fields.operation;
+    assert_eq!(named(requested(CHANGE_RPC_SECRET, "one")), Some("change-rpc-secret".to_owned()));
+    assert_eq!(named(requested(OUT_OF_SERVICE, MEMBER)), Some("hold".to_owned()));
+    assert_eq!(named(caught_up()), None);
 }
 
 #[test]
@@ -102,64 +96,59 @@ fn the_proof_and_the_verdicts_are_told_while_no_action_is_allowed() {
 #[test]
 fn a_disk_replacement_asks_for_its_trial_and_then_for_its_permissions() {
     let mut world = requested(REPLACE_DISK_REQUEST, &format!("{MEMBER}/{}", id(0x22)));
-    let decided = |world: &World, found: &Found| {
-        let mut decision = world.decide(&world.scene());
-        let (site, _) = decision.disk.need.take().unwrap();
-        decision.resume(site, found, Time::new(now()))
+    let decided = |world: &World, answers: &Answers| {
+        let scene = world.scene();
+        let plans = world.resolve(&scene, |answers| plan(&scene.input(), answers));
+        disk::plan(&scene.input(), &plans, answers).map(|disk| conclude(&scene.input(), plans, disk))
     };
-    let mut found = Found::default();
+    let actions = |decision: &Decision| {
+        decision.actions.iter().find(|it| it.source == Source::DiskReplacement).unwrap().actions.clone()
+    };
+    let mut answers = Answers::default();
     assert!(
-        matches!(decided(&world, &found).disk.need, Some((_, Inquiry::Machine(Some(node)))) if node == "kn-2")
+        matches!(decided(&world, &answers), Err(Need::Disks(_, Read::Machine(Some(node)))) if node == "kn-2")
     );
-    found.machine = Some(Err(Error::failed("nodes is forbidden")));
-    expect(&decided(&world, &found), DiskReplaced, "Refused", "nodes is forbidden");
-    found.machine = Some(Ok(Machine::Ready));
-    let decision = decided(&world, &found);
-    assert!(matches!(decision.disk.need, Some((_, Inquiry::Trial(_)))), "{:?}", decision.disk.condition);
+    answers.disks.machine = Some(Err(Error::failed("nodes is forbidden")));
+    expect(&decided(&world, &answers).unwrap(), DiskReplaced, "Refused", "nodes is forbidden");
+    answers.disks.machine = Some(Ok(Machine::Ready));
+    assert!(matches!(decided(&world, &answers), Err(Need::Disks(_, Read::Trial(_)))));
 
-    let actions = vec![Action::Reserve("volume".to_owned(), None)];
-    found.trial = Some(Ok(Some(Next::Do(actions.clone()))));
-    let Some((_, Inquiry::Permissions(needed))) = decided(&world, &found).disk.need else {
+    let wanted = vec![Action::Reserve("volume".to_owned(), None)];
+    answers.disks.trial = Some(Ok(Some(Next::Do(wanted.clone()))));
+    let Err(Need::Permissions(needed)) = decided(&world, &answers) else {
         panic!("no permission is checked")
     };
-    for (granted, reason, work) in
-        [([].into(), "NeedsPermission", None), (needed, "Replacing", Some(Work::Do(actions)))]
+    for (granted, reason, due) in [([].into(), "NeedsPermission", Vec::new()), (needed, "Replacing", wanted)]
     {
-        found.permissions = Some(Ok(granted));
-        let decision = decided(&world, &found);
+        answers.permissions = Some(Ok(granted));
+        let decision = decided(&world, &answers).unwrap();
         expect(&decision, DiskReplaced, reason, "");
-        assert_eq!(decision.disk.work, work);
+        assert_eq!(actions(&decision), due);
     }
 
     // An outage is named, unless that would hide what the administrator must do.
-    found.trial = Some(Err(Error::unavailable("no answer")));
+    answers.disks.trial = Some(Err(Error::unavailable("no answer")));
     for (reason, message) in [("Replacing", Some("step 1; now: no answer")), ("NeedsWork", None)] {
-        let stored = json!({"type": "DiskReplaced", "status": "False", "reason": reason, "message": "step 1; now: waiting", "lastTransitionTime": now()});
-        patch(&mut world, &json!({"status": {"conditions": [stored]}}));
-        let Decision { status, disk, .. } = decided(&world, &found);
-        assert_eq!(status.conditions.get("DiskReplaced").map(|it| it.message.as_str()), message);
-        assert!(disk.work.is_none() && status.removed_conditions.iter().all(|it| it != "DiskReplaced"));
+        let stored = json!({"type": "DiskReplaced", "status": "False", "reason": reason, "message": "m", "lastTransitionTime": now()});
+        patch(
+            &mut world,
+            &json!({"status": {"conditions": [stored], "details": {"diskReplacement": {"position": "step 1"}}}}),
+        );
+        let decision = decided(&world, &answers).unwrap();
+        assert_eq!(decision.status.conditions.get("DiskReplaced").map(|it| it.message.as_str()), message);
+        assert!(
+            actions(&decision).is_empty() && !decision.status.removed_conditions.contains(&"DiskReplaced")
+        );
     }
 }
 
 #[test]
 fn a_hold_does_not_advise_releasing_a_member_without_disks() {
-    let (mut world, now) = (World::settled(true), Time::new(now()));
-    let request = format!("{MEMBER}/{}", id(0x22)).parse().unwrap();
+    let safe = Condition::yes(OutOfServiceReason::SafeToService, "you may wipe it".to_owned()).written();
     for (step, is_advised) in
         [(Step::Verify, true), (Step::SetAside, false), (Step::NewDisks, false), (Step::Cancel, false)]
     {
-        let record = Record::new(&world.kubernetes().cluster, &request, now).at(step, now);
-        patch(&mut world, &json!({"metadata": {"annotations": {REPLACE_DISK: record.text()}}}));
-        let mut parts = Parts::default();
-        parts.set(
-            NodeLocalOutOfService,
-            Condition::yes(OutOfServiceReason::SafeToService, format!("you may wipe it{HOW_TO_RELEASE}")),
-        );
-        let found = Found { objects: Some(Err(Error::failed("no volumes"))), ..Found::default() };
-        let site = Box::new(Site::new((*world.kubernetes().cluster).clone(), Vec::new()));
-        let parts = status::with_disk(parts, &disk::resume(site, &DiskMemory::default(), &found, now));
-        let message = &parts.conditions[NodeLocalOutOfService.as_str()].message;
+        let message = status::hold(&safe, Some(step)).message;
         assert_eq!(message.contains("bring the member back"), is_advised, "{message}");
         assert_eq!(message.contains("follow DiskReplaced"), !is_advised, "{message}");
         assert_eq!(message.contains("may wipe"), step != Step::Cancel, "{message}");

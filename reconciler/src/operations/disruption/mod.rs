@@ -27,7 +27,8 @@ use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
 pub(crate) use placement::shared_machine;
-pub use queues::QueueWatch;
+pub(crate) use queues::early_end;
+pub use queues::prove;
 pub(crate) use queues::verified_at;
 
 use crate::observe::kubernetes::ready_condition;

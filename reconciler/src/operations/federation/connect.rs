@@ -13,21 +13,12 @@ use super::external;
 use super::probe::{Probe, Remote};
 use super::report::Findings;
 use super::survey::Survey;
+use crate::act::Dial;
 use crate::garage::{Dialed, Endpoint};
 use crate::observe::{Core, Observation, Role, evaluate};
 
 /// The most members that dial in one round. Garage passes the addresses on to the others.
 const MAX_DIALING: usize = 4;
-
-/// One attempt to connect a member to a node of another site.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Dial {
-    /// The member's Admin API.
-    pub(crate) at: SocketAddr,
-    pub(crate) id: NodeId,
-    /// `host:port`.
-    pub(crate) address: String,
-}
 
 /// How the attempts of the last round ended, by node and address.
 pub(crate) type Attempts = BTreeMap<(NodeId, String), Dialed>;

@@ -9,6 +9,7 @@ use holdfast_crds::operations::federation::SiteReport;
 use holdfast_crds::reports::conditions::{Condition, FederationReason as Reason, NodeReadyReason};
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::node::GarageNode;
+use holdfast_crds::resources::node::GarageNodeStatus;
 use holdfast_crds::resources::spec::SiteRole;
 use holdfast_crds::text::units::Quantity;
 use kube::ResourceExt as _;
@@ -217,7 +218,8 @@ pub(super) fn follow(
             let why = "this node has no role yet, which only the Writer assigns; see FederationReady and NodeLocalPoolsReady";
             Condition::no(NodeReadyReason::NotInLayout, why.to_owned())
         };
-        let fields = json!({ "nodeId": id, "inLayout": in_layout, "connected": connected });
+        let fields =
+            GarageNodeStatus { node_id: id, in_layout, connected, ..node.status.clone().unwrap_or_default() };
         actions.extend(site::report::node_status::of_other_node(node, fields, ready, now.timestamp()));
     }
     actions

@@ -31,14 +31,15 @@ use holdfast_crds::reports::conditions::{
 use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::Pod;
 
-pub(crate) use self::connect::{Attempts, Dial};
+pub(crate) use self::connect::Attempts;
 pub(crate) use self::external::{are_dormant, join};
 pub(crate) use self::layout::needs_turn;
 use self::probe::Probe;
 use self::report::Findings;
-pub(crate) use self::reports::Write;
 pub(crate) use self::survey::{Sources, Survey, is_federated};
 use crate::act::Action;
+use crate::act::Dial;
+use crate::garage::ledger::Write;
 use crate::garage::{Endpoint, StagedChange};
 use crate::observe::kubernetes::is_of_gateway;
 use crate::observe::{KubernetesView, Observation, evaluate};

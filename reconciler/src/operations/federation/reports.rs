@@ -6,6 +6,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::h32;
 use holdfast_crds::operations::federation::SiteReport;
 
+use crate::garage::ledger::Write;
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::Layout;
 
@@ -18,15 +19,6 @@ const LOST: &str = "lost";
 pub(super) struct Published {
     pub(super) token: String,
     pub(super) report: SiteReport,
-}
-
-/// A change to the ledger.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Write {
-    Create(Entry),
-    /// Unlike a deletion and a new entry, it leaves no tombstone.
-    Overwrite(String, Entry),
-    Delete(String),
 }
 
 /// A report that cannot be read is left out, so its nodes belong to no site.

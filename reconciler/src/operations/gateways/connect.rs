@@ -9,10 +9,11 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::facts::{Finding, GatewayFacts, OwnView, Storage};
 use super::roster::{Gateway, Process};
+use crate::act::Dial;
 use crate::garage::{Dialed, Role};
 use crate::observe::evaluate;
 use crate::observe::kubernetes::container_port;
-use crate::operations::federation::{self, Dial};
+use crate::operations::federation;
 use crate::site_objects::load;
 
 const RPC_PORT: u16 = 3901;

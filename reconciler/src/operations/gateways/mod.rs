@@ -15,15 +15,15 @@ pub(crate) mod tests;
 
 use holdfast_crds::names::GATEWAYS_FINALIZER;
 use holdfast_crds::operations::gateways::{self, Gateways};
+use holdfast_crds::reports::cluster_status::GarageClusterStatus;
 use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, OldTokenReason};
-use serde_json::{Map, Value};
 
 pub(crate) use self::facts::{Answers, Finding, GatewayFacts, OwnView, Runs, Storage};
 pub(crate) use self::objects::release_all;
+use crate::act::Dial;
 use crate::act::{Action, Kind};
 use crate::garage::StagedChange;
 use crate::observe::{KubernetesView, evaluate};
-use crate::operations::federation::Dial;
 
 /// The most gateways or problems in one message.
 const NAMED: usize = 4;
@@ -35,8 +35,8 @@ pub(crate) struct Decision {
     pub(crate) record: Option<Gateways>,
     pub(crate) condition: Option<Condition<Reason>>,
     pub(crate) old_token: Option<Condition<OldTokenReason>>,
-    /// The further fields of the status of an edge GarageCluster.
-    pub(crate) edge: Option<Map<String, Value>>,
+    /// For an edge GarageCluster: the stored status, in which the fields that members would set describe the gateways.
+    pub(crate) edge: Option<Box<GarageClusterStatus>>,
     pub(crate) runs: Runs,
     /// The changes to the endpoints of the Service, and the finalizer. They go before the status write.
     pub(crate) routing: Vec<Action>,
@@ -141,7 +141,7 @@ pub(crate) fn step(facts: &GatewayFacts<'_>, refused: &[String]) -> Decision {
     let storage = facts.storage.ok().filter(|_| !is_suspended);
     Decision {
         edge: (facts.is_edge() && view.cluster.spec.gateway.is_some())
-            .then(|| report::of_edge(facts, &gateways, condition.reason)),
+            .then(|| Box::new(report::of_edge(facts, &gateways, condition.reason))),
         is_calm: condition.is_true() && runs.values().all(|it| it.failing_since.is_none()),
         record: Some(record),
         condition: Some(condition),

@@ -2,9 +2,10 @@
 
 use holdfast_crds::names::label;
 use holdfast_crds::operations::gateways::State;
+use holdfast_crds::reports::cluster_status::GarageClusterStatus;
 use holdfast_crds::reports::conditions::{Condition, GatewayReason as Reason, NodeReadyReason, cut_message};
-use kube::ResourceExt as _;
-use serde_json::{Map, Value, json};
+use holdfast_crds::resources::node::GarageNodeStatus;
+use kube::ResourceExt;
 
 use super::NAMED;
 use super::facts::{Finding, GatewayFacts};
@@ -56,10 +57,19 @@ pub(super) fn of_node(facts: &GatewayFacts<'_>, gateway: &Gateway<'_>) -> Option
         _ if role.is_none() => not_ready(NodeReadyReason::NotInLayout),
         _ => not_ready(NodeReadyReason::NodeDisconnected),
     };
-    let mut fields = json!({ "nodeId": gateway.id, "inLayout": role.is_some(), "connected": gateway.is_reached(), "zone": role.map(|it| &it.zone) });
-    if let Some(pod) = gateway.pod.filter(|_| gateway.process.is_some()) {
-        fields["observedPodUid"] = json!(pod.uid());
-    }
+    let stored = node.status.clone().unwrap_or_default();
+    let fields = GarageNodeStatus {
+        node_id: gateway.id,
+        in_layout: role.is_some(),
+        connected: gateway.is_reached(),
+        zone: role.map(|it| it.zone.clone()),
+        observed_pod_uid: gateway
+            .pod
+            .filter(|_| gateway.process.is_some())
+            .and_then(ResourceExt::uid)
+            .or(stored.observed_pod_uid),
+        ..stored
+    };
     node_status::of_other_node(node, fields, ready, facts.now.timestamp())
 }
 
@@ -68,7 +78,7 @@ pub(super) fn of_edge(
     facts: &GatewayFacts<'_>,
     gateways: &[Gateway<'_>],
     reason: Reason,
-) -> Map<String, Value> {
+) -> GarageClusterStatus {
     let phase = match reason {
         Reason::Serving => "Running",
         _ if serving(gateways) > 0 => "Degraded",
@@ -77,20 +87,18 @@ pub(super) fn of_edge(
     };
     let selector =
         format!("{}={},{}={}", label::CLUSTER, facts.cluster.name, label::TIER, label::TIER_GATEWAY);
-    let always = [
-        ("phase", json!(phase)),
-        ("replicas", json!(gateways.len())),
-        ("readyReplicas", json!(serving(gateways))),
-        ("selector", json!(selector)),
-        ("observedGeneration", json!(facts.view().cluster.metadata.generation)),
-    ];
-    let endpoints =
-        facts.site.map(|site| ("endpoints", status::endpoints(site, &facts.input.settings.cluster_domain)));
-    let version = facts.storage.map(|it| ("layoutVersion", json!(it.core.layout.version)));
-    always
-        .into_iter()
-        .chain(endpoints)
-        .chain(version)
-        .map(|(field, value)| (field.to_owned(), value))
-        .collect()
+    let cluster = &facts.view().cluster;
+    let stored = cluster.status.clone().unwrap_or_default();
+    let endpoints = facts.site.ok().map(|site| status::endpoints(site, &facts.input.settings.cluster_domain));
+    let version = facts.storage.ok().and_then(|it| it.core.layout.version.0.try_into().ok());
+    GarageClusterStatus {
+        phase: Some(phase.to_owned()),
+        replicas: gateways.len().try_into().ok(),
+        ready_replicas: serving(gateways).try_into().ok(),
+        selector: Some(selector),
+        observed_generation: cluster.metadata.generation,
+        endpoints: endpoints.or(stored.endpoints),
+        layout_version: version.or(stored.layout_version),
+        ..stored
+    }
 }

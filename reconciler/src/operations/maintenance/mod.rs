@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
-use holdfast_crds::reports::conditions::{
-    Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason,
-};
+#[cfg(test)]
+use holdfast_crds::reports::conditions::ConditionType;
+use holdfast_crds::reports::conditions::{Condition, IdentityReplacedReason, OutOfServiceReason};
 use holdfast_crds::reports::status::{
     NodeLocalService, ServiceOperation, ServicePhase as Phase, SpentRequests, Time,
 };
@@ -55,16 +55,6 @@ pub(crate) struct ServiceStep {
     pub actions: Vec<Action>,
     /// The latest time for the next reconcile.
     pub wake_after: Option<Duration>,
-}
-
-impl ServiceStep {
-    /// The conditions by type; `None` removes one.
-    pub(crate) fn conditions(&self) -> [(ConditionType, Option<&Condition>); 2] {
-        [
-            (ConditionType::NodeLocalOutOfService, self.out_of_service.as_ref()),
-            (ConditionType::NodeLocalIdentityReplaced, self.identity_replaced.as_ref()),
-        ]
-    }
 }
 
 /// The member of the operation in progress, or else of the current request.

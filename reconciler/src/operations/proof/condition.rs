@@ -48,15 +48,23 @@ pub(super) fn site_role_unset(facts: &super::facts::Facts<'_>) -> Condition {
     )
 }
 
-/// The condition for a complete observation. The first matching rule wins.
-pub(super) fn evaluate(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition {
+/// A message that consists of a summary and the rest, which begins with its separator.
+pub(super) type Summarized = (String, String);
+
+/// The condition for a complete observation, and its summary if that is shorter. The first matching rule wins.
+pub(super) fn evaluate(evaluation: &Evaluation<'_>, r: &Redundancy) -> (Condition, Option<String>) {
     let (f, v, notes) = (evaluation.facts, &evaluation.verification, &evaluation.notes);
-    let (no, unknown) = (Condition::no, Condition::unknown);
+    let whole = |condition: Condition| (condition, None);
+    let (no, unknown) =
+        (|reason, it| whole(Condition::no(reason, it)), |reason, it| whole(Condition::unknown(reason, it)));
+    let in_parts = |reason, (summary, rest): Summarized| {
+        (Condition::no(reason, format!("{summary}{rest}")), (!rest.is_empty()).then_some(summary))
+    };
     let active = v.phase.is_active();
     if (notes.metadata_loss || !active)
         && let Some(message) = evaluation.metadata_loss_message()
     {
-        return no(Reason::MetadataMayBeLost, message);
+        return in_parts(Reason::MetadataMayBeLost, message);
     }
     if let Some(message) = &notes.other_site {
         return unknown(Reason::WaitingForOtherSite, message.clone());
@@ -78,13 +86,16 @@ pub(super) fn evaluate(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition
                 format!("{least}{blocks} {have} resync errors on {}", nodes_with_block_errors(evaluation)),
             );
         }
-        return no(Reason::Verifying, verifying(evaluation));
+        return in_parts(Reason::Verifying, verifying(evaluation));
     }
     match v.phase {
-        Phase::Partial if v.others_verified_at.is_some() => no(Reason::Partial, without(evaluation)),
-        Phase::Partial => no(Reason::Partial, partial(evaluation)),
-        Phase::Verified => verified(evaluation, r),
-        _ => unknown(Reason::NotVerified, not_verified(evaluation)),
+        Phase::Partial if v.others_verified_at.is_some() => in_parts(Reason::Partial, without(evaluation)),
+        Phase::Partial => in_parts(Reason::Partial, partial(evaluation)),
+        Phase::Verified => whole(verified(evaluation, r)),
+        _ => {
+            let (message, summary) = not_verified(evaluation);
+            (Condition::unknown(Reason::NotVerified, message), summary)
+        }
     }
 }
 
@@ -148,7 +159,7 @@ fn nodes_with_block_errors(evaluation: &Evaluation<'_>) -> String {
     format!("{word} {}", listed(nodes.into_iter()))
 }
 
-fn verifying(evaluation: &Evaluation<'_>) -> String {
+fn verifying(evaluation: &Evaluation<'_>) -> Summarized {
     let mut phase = phase_name(evaluation.verification.phase).to_owned();
     if let Some(id) =
         evaluation.evidence.missed_writes_node_id.filter(|_| evaluation.verification.phase == Phase::Settling)
@@ -159,18 +170,18 @@ fn verifying(evaluation: &Evaluation<'_>) -> String {
         phase.push_str(" (its scans expired after a day without progress and will be repeated)");
     }
     if let Some(what) = &evaluation.notes.waits_for {
-        return format!("{phase}: {} waits for {what}", evaluation.describe_stage());
+        return (format!("{phase}: {} waits for {what}", evaluation.describe_stage()), String::new());
     }
     match (evaluation.quiet_end(), evaluation.evidence.pause_until) {
         (Some(end), _) if evaluation.verification.phase == Phase::Settling => {
             let earlier =
                 evaluation.early_end().and_then(|it| it.as_ref().err()).map(|why| format!("; {why}"));
-            format!("{phase}: the quiet period ends at {end}{}", earlier.unwrap_or_default())
+            (format!("{phase}: the quiet period ends at {end}"), earlier.unwrap_or_default())
         }
         (_, Some(until)) if evaluation.evidence.node_stage == Some(NodeStage::Pause) => {
-            format!("{phase}: {} ends at {until}", evaluation.describe_stage())
+            (format!("{phase}: {} ends at {until}", evaluation.describe_stage()), String::new())
         }
-        _ => format!("{phase}: {}", evaluation.describe_stage()),
+        _ => (format!("{phase}: {}", evaluation.describe_stage()), String::new()),
     }
 }
 
@@ -192,18 +203,21 @@ pub(super) fn listed(items: impl Iterator<Item = String>) -> String {
 }
 
 /// The end of a proof that leaves a member out.
-fn without(evaluation: &Evaluation<'_>) -> String {
+fn without(evaluation: &Evaluation<'_>) -> Summarized {
     let out = evaluation.facts.without.map_or_default(|id| id.short());
-    format!(
-        "storage node {out} is out of service, and the other {} have all the data that any of them knows \
-         of; check NodeLocalOutOfService before you touch its disk",
-        evaluation.facts.local.len()
+    let others = evaluation.facts.local.len();
+    (
+        format!(
+            "storage node {out} is out of service, and the other {others} have all the data that any of them knows of"
+        ),
+        "; check NodeLocalOutOfService before you touch its disk".to_owned(),
     )
 }
 
-fn partial(evaluation: &Evaluation<'_>) -> String {
+fn partial(evaluation: &Evaluation<'_>) -> Summarized {
     let done = evaluation.verification.completed_node_ids.len();
-    let mut message = format!("{done} of {} local storage nodes finished", evaluation.facts.local.len());
+    let summary = format!("{done} of {} local storage nodes finished", evaluation.facts.local.len());
+    let mut message = String::new();
     if !evaluation.deferred.is_empty() {
         let names = listed(evaluation.deferred.values().map(|d| {
             let reason = match d.reason {
@@ -241,7 +255,7 @@ fn partial(evaluation: &Evaluation<'_>) -> String {
         let again = if evaluation.facts.site.alone { COMMAND } else { &annotated };
         let _ = write!(message, "; {again} retries a failed repair");
     }
-    message
+    (summary, message)
 }
 
 /// The end of a proof in which some nodes could only be asked through others: never True (P30).
@@ -296,7 +310,8 @@ fn verified(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition {
     Condition::yes(reason, message)
 }
 
-fn not_verified(evaluation: &Evaluation<'_>) -> String {
+/// The message and its summary.
+fn not_verified(evaluation: &Evaluation<'_>) -> (String, Option<String>) {
     const NEVER: &str = "no proof has completed yet";
     let here = if evaluation.facts.federated { " on the GarageCluster of this site" } else { "" };
     let next = if evaluation.facts.site.alone {
@@ -304,22 +319,23 @@ fn not_verified(evaluation: &Evaluation<'_>) -> String {
     } else {
         format!("set the annotation {ANNOTATION} to a new value{here} to request a proof")
     };
+    let because = |why: &str| (format!("{why}; {next}"), Some(why.to_owned()));
     if let Some(why) = &evaluation.notes.idle_because {
-        return format!("{why}; {next}");
+        return because(why);
     }
     let verification = &evaluation.verification;
     if verification.started_at.or(verification.verified_at).is_none() {
         let why = if evaluation.facts.storage.is_empty() { "the layout has no storage node" } else { NEVER };
-        return format!("{why}; {next}");
+        return because(why);
     }
     // Only the reconciliation that ended a proof knows why. Later ones carry its message over, unread.
     if let Some(previous) = &evaluation.facts.site.condition
         && previous.reason == Reason::NotVerified.as_str()
     {
-        return previous.message.clone();
+        return (previous.message.clone(), previous.summary.clone());
     }
     match verification.verified_at {
-        Some(at) => format!("the proof of {at} is no longer valid; {next}"),
-        None => format!("{NEVER}; {next}"),
+        Some(at) => because(&format!("the proof of {at} is no longer valid")),
+        None => because(NEVER),
     }
 }

@@ -85,7 +85,7 @@ impl Evaluation<'_> {
     }
 
     /// The message of `MetadataMayBeLost`; `None` without a suspicion.
-    pub(super) fn metadata_loss_message(&self) -> Option<String> {
+    pub(super) fn metadata_loss_message(&self) -> Option<super::condition::Summarized> {
         let code = self.databases.code(self.facts)?;
         let (record, loss) = self.databases.suspects(self.facts).next()?;
         let nodes = count(self.databases.suspects(self.facts).count(), "storage node");
@@ -113,14 +113,17 @@ impl Evaluation<'_> {
             "wait for the other nodes to sync their tables, or restore its database".to_owned()
         };
         let disk = self.facts.core.nodes.get(&record.node_id).and_then(|node| node.data_partition);
-        Some(format!(
+        let summary = format!(
             "Do not wipe a disk or run a blocks repair: metadata may be lost on {nodes}, and a repair would delete every block that \
-             it does not reference. Node {} {}. To recover, {recover}. If the current metadata is correct and all other blocks may \
-             be deleted, {}",
+             it does not reference"
+        );
+        let rest = format!(
+            ". Node {} {}. To recover, {recover}. If the current metadata is correct and all other blocks may be deleted, {}",
             record.node_id.short(),
             finding(record, loss, disk),
             self.how_to_accept(&code)
-        ))
+        );
+        Some((summary, rest))
     }
 
     fn how_to_accept(&self, code: &str) -> String {

@@ -90,6 +90,8 @@ pub struct ProofDecision {
     pub redundancy: Option<Redundancy>,
     /// The `FullyReplicated` condition; `None` where the cluster has none.
     pub condition: Option<Condition>,
+    /// Its message without the advice and the remarks; `None` if it has none.
+    pub summary: Option<String>,
     /// At most one launch, to be performed only after the status was written.
     pub actions: Vec<Action>,
     /// The seconds after a missed write by which Garage has either recovered it or listed the blocks that it could not
@@ -167,7 +169,13 @@ pub(crate) fn step_with_causes(
     let made_up_after = timings.anti_entropy + timings.quiet_period(timings.rpc_timeout);
     if !site.storage_tier {
         // No storage tier, or a handle.
-        return ProofDecision { redundancy: None, condition: None, actions: Vec::new(), made_up_after };
+        return ProofDecision {
+            redundancy: None,
+            condition: None,
+            summary: None,
+            actions: Vec::new(),
+            made_up_after,
+        };
     }
     let facts = match Facts::read(site, garage, now, settings).and_then(|f| trusted_facts(f, previous)) {
         Ok(facts) => facts,
@@ -175,6 +183,7 @@ pub(crate) fn step_with_causes(
             return ProofDecision {
                 redundancy: previous.cloned(),
                 condition: Some(condition::not_observed(&what, previous)),
+                summary: None,
                 actions: Vec::new(),
                 made_up_after,
             };
@@ -185,6 +194,7 @@ pub(crate) fn step_with_causes(
         return ProofDecision {
             redundancy: Some(progress::without_verification(&facts, previous, coordination.record, settings)),
             condition: Some(condition::site_role_unset(&facts)),
+            summary: None,
             actions: Vec::new(),
             made_up_after,
         };

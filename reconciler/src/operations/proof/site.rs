@@ -140,6 +140,8 @@ pub struct PreviousCondition {
     pub reason: String,
     /// Its message.
     pub message: String,
+    /// The summary of that message.
+    pub summary: Option<String>,
     /// When its status last changed.
     pub since: Option<Time>,
 }

@@ -109,11 +109,12 @@ impl<'a> Evaluation<'a> {
         let schedule = self.follow_schedule(previous);
         self.watch_block_errors();
         let redundancy = progress::assemble(&self, schedule, previous);
-        let condition = condition::evaluate(&self, &redundancy);
+        let (condition, summary) = condition::evaluate(&self, &redundancy);
         let made_up_after = self.timings.anti_entropy + self.quiet_period();
         ProofDecision {
             redundancy: Some(redundancy),
             condition: Some(condition),
+            summary,
             actions: self.actions,
             made_up_after,
         }

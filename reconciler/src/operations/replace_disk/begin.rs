@@ -15,9 +15,10 @@ use super::case::{self, Fault};
 use super::next::Consent;
 use super::{requests, successor};
 use crate::site_requests::machines::Machine;
+use crate::site_requests::notice::OLDER_OPERATOR;
 use crate::site_requests::pending::{Asked, pending};
 use crate::site_requests::request::Plan;
-use crate::site_requests::{Error, Site, content, verdict, writers};
+use crate::site_requests::{Error, SiteView, content, verdict, writers};
 
 fn refuse<T>(what: String) -> Result<T, Error> {
     Err(Error::refused(what))
@@ -25,7 +26,7 @@ fn refuse<T>(what: String) -> Result<T, Error> {
 
 /// The record of a new replacement. `machine` is the state of the member's Node.
 pub fn plan(
-    site: &Site,
+    site: &SiteView,
     request: &DiskRequest,
     machine: Machine,
     consent: Consent,
@@ -88,7 +89,7 @@ pub fn swapped_too_early(record: &Record) -> Error {
 
 /// H45: ends a request that may name the wrong member, and that would stop it without a proof as soon as the other one returns.
 pub(super) fn refuse_for_good(
-    site: &Site,
+    site: &SiteView,
     request: &DiskRequest,
     consent: Consent,
     now: Time,
@@ -105,14 +106,14 @@ pub(super) fn refuse_for_good(
 }
 
 /// U9: the record that this write replaces may be all that keeps a rebuild from continuing after a cancelled turn.
-fn keep_rebuild_waiting(site: &Site, mut plan: Plan) -> Plan {
+fn keep_rebuild_waiting(site: &SiteView, mut plan: Plan) -> Plan {
     plan.also
         .extend(site.cluster.has_cancelled_turn().then(|| (key::REBUILD_PAUSED, Some("true".to_owned()))));
     plan
 }
 
 /// What keeps any replacement from beginning.
-fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
+fn check_site(site: &SiteView, request: &DiskRequest) -> Result<(), Error> {
     let (member, arguments) = (&request.member, site.arguments());
     match site.record_of(member).map(GarageNode::node_id) {
         Some(Some(identity)) if identity == request.identity => {}
@@ -130,6 +131,9 @@ fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
     }
     if let Some(why) = verdict::barred(site) {
         return refuse(why);
+    }
+    if case::has_unnamed_failure(site) {
+        return refuse(format!("a member fails, and the plugin cannot tell which. {OLDER_OPERATOR}"));
     }
     if site.cluster.spec.is_suspended() {
         return refuse(
@@ -157,7 +161,7 @@ fn check_site(site: &Site, request: &DiskRequest) -> Result<(), Error> {
 }
 
 /// A hold that a GitOps tool applies would return after its release.
-pub(crate) fn held_from_git(site: &Site) -> Option<String> {
+pub(crate) fn held_from_git(site: &SiteView) -> Option<String> {
     let (key, manager) = [key::OUT_OF_SERVICE, key::REPLACE_DISK]
         .into_iter()
         .find_map(|key| Some((key, writers::applied_by(&site.cluster, key)?)))?;
@@ -169,7 +173,7 @@ pub(crate) fn held_from_git(site: &Site) -> Option<String> {
 
 /// Checks the flags of a plan against the Nodes. `target` is the Node that `--to-node` names, if that exists.
 pub(crate) fn check_nodes(
-    site: &Site,
+    site: &SiteView,
     record: &Record,
     machine: Machine,
     target: Option<&Node>,
@@ -216,7 +220,7 @@ pub(crate) fn check_nodes(
 }
 
 /// The write with which a replacement begins. A hold that admission would refuse is refused now, and not after the proof.
-pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Result<Plan, Error> {
+pub fn first_write(site: &SiteView, record: &Record, content: bool, now: Time) -> Result<Plan, Error> {
     let record = &record.with(|it| it.content = content);
     let of_content = if content { with_content(site, record)? } else { None };
     let write = match record.first {
@@ -236,7 +240,7 @@ pub fn first_write(site: &Site, record: &Record, content: bool, now: Time) -> Re
 
 /// W9: the write of a request with `content`, which also stores the record. `None` if the copies are already being read, or
 /// were read during this replacement. The proof of content ends with a proof of redundancy, so no other is requested.
-pub fn with_content(site: &Site, record: &Record) -> Result<Option<Plan>, Error> {
+pub fn with_content(site: &SiteView, record: &Record) -> Result<Option<Plan>, Error> {
     if record.successor.is_some() {
         // D17: the removal has the blocks read, once the successor has them.
         return content::check_enabled(site).map(|()| None);
@@ -263,7 +267,7 @@ pub fn with_content(site: &Site, record: &Record) -> Result<Option<Plan>, Error>
 }
 
 /// The record with which a cancellation begins, and what that does.
-pub fn cancellation(site: &Site, record: &Record, now: Time) -> (Record, String) {
+pub fn cancellation(site: &SiteView, record: &Record, now: Time) -> (Record, String) {
     let member = &record.member;
     // From now on the operator continues it, whoever began it.
     let continued = record.with(|it| {
@@ -327,7 +331,7 @@ pub fn cancellation(site: &Site, record: &Record, now: Time) -> (Record, String)
 }
 
 /// Whether the member still has its identity, and is in the hold during which its disks are changed.
-pub(crate) fn is_same_hold(site: &Site, record: &Record) -> bool {
+pub(crate) fn is_same_hold(site: &SiteView, record: &Record) -> bool {
     !has_another_identity(site, record)
         && record.hold_started_at.is_none_or(|at| {
             case::hold_of(site, &record.member).is_some_and(|hold| hold.started_at == Some(at))
@@ -335,6 +339,6 @@ pub(crate) fn is_same_hold(site: &Site, record: &Record) -> bool {
 }
 
 /// Whether the member's GarageNode records another identity than the one with which the replacement began.
-pub(crate) fn has_another_identity(site: &Site, record: &Record) -> bool {
+pub(crate) fn has_another_identity(site: &SiteView, record: &Record) -> bool {
     site.record_of(&record.member).and_then(GarageNode::node_id).is_some_and(|id| id != record.identity)
 }

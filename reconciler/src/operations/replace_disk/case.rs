@@ -1,13 +1,12 @@
 //! H45: the state of the member whose disk is to be replaced. Pure functions.
 
-use holdfast_crds::ids::{MemberName, is_named_in};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::reports::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::reports::status::NodeLocalService;
 use holdfast_crds::resources::node::GarageNode;
 
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::machines::{Machine, has_other_identity};
-use crate::site_requests::verdict::condition;
 
 /// Why no proof of the site can complete with a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,12 +25,9 @@ pub enum Fault {
 
 impl Fault {
     /// What is wrong with a member whose Node is in this state.
-    pub fn of(site: &Site, member: &MemberName, machine: Machine) -> Option<Self> {
+    pub fn of(site: &SiteView, member: &MemberName, machine: Machine) -> Option<Self> {
         let node = site.record_of(member);
-        let fails = condition(&site.cluster, ConditionType::NodeLocalPoolsReady).is_some_and(|it| {
-            it.reason == PoolsReason::MemberFails.as_str()
-                && it.message.split("; ").next().is_some_and(|first| is_named_in(first, &member.to_string()))
-        });
+        let fails = failing(site).is_some_and(|members| members.contains(&member.to_string()));
         match machine {
             Machine::Deleted => Some(Self::NodeDeleted),
             Machine::Down | Machine::DeclaredOff => Some(Self::NodeDown),
@@ -54,32 +50,43 @@ impl Fault {
     }
 }
 
+/// Whether a member fails, and the operator is too old to say which in `status.details`.
+pub(super) fn has_unnamed_failure(site: &SiteView) -> bool {
+    failing(site).is_some_and(<[String]>::is_empty)
+}
+
+/// `None` unless the reason says that a member fails, because after a rollback the details are those that a later release has left.
+fn failing(site: &SiteView) -> Option<&[String]> {
+    let fails = site.cluster.has_reason(ConditionType::NodeLocalPoolsReady, PoolsReason::MemberFails);
+    fails.then(|| site.cluster.details().map_or(&[][..], |it| &it.failing_members))
+}
+
 /// Whether its peers see a member.
 pub(crate) fn is_connected(node: &GarageNode) -> bool {
     node.status.as_ref().is_some_and(|status| status.connected)
 }
 
 /// The record of a hold of this member.
-pub(crate) fn hold_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s NodeLocalService> {
+pub(crate) fn hold_of<'s>(site: &'s SiteView, member: &MemberName) -> Option<&'s NodeLocalService> {
     site.cluster
         .service()
         .filter(|maintenance| maintenance.is_hold() && maintenance.member_name().as_ref() == Some(member))
 }
 
 /// Whether the operator is stopping the member, or has stopped it.
-pub fn is_off(site: &Site, member: &MemberName) -> bool {
+pub fn is_off(site: &SiteView, member: &MemberName) -> bool {
     hold_of(site, member).is_some_and(NodeLocalService::is_off)
 }
 
 /// The Node on which a member runs or last ran.
-pub fn node_of<'s>(site: &'s Site, member: &MemberName) -> Option<&'s str> {
+pub fn node_of<'s>(site: &'s SiteView, member: &MemberName) -> Option<&'s str> {
     let held_on =
         hold_of(site, member).filter(|hold| hold.is_off()).map(|hold| hold.kubernetes_node.as_str());
     held_on.filter(|node| !node.is_empty()).or_else(|| site.record_of(member)?.last_node())
 }
 
 /// Another member with a role that is down.
-pub(crate) fn other_down(site: &Site, member: &MemberName) -> Option<MemberName> {
+pub(crate) fn other_down(site: &SiteView, member: &MemberName) -> Option<MemberName> {
     site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout)).find_map(
         |node| {
             let other = node.member().filter(|other| other != member)?;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::helper_pod::{self, State};
-use crate::site_requests::{Error, Site};
+use crate::site_requests::{Error, SiteView};
 
 /// The name of its container.
 pub(crate) const CONTAINER: &str = helper_pod::spec::CONTAINER;
@@ -24,7 +24,7 @@ fn stamp_key() -> String {
 
 /// The Pod with this spec. Its result counts only for what `subject` describes, which it records as a digest. Its own spec cannot show
 /// that, because admission may change it.
-pub(crate) fn pod(site: &Site, name: &str, spec: &Value, subject: &Value) -> Result<Pod, Error> {
+pub(crate) fn pod(site: &SiteView, name: &str, spec: &Value, subject: &Value) -> Result<Pod, Error> {
     let mut pod = helper_pod::spec::pod(name, spec)?;
     pod.annotations_mut().insert(stamp_key(), hex::encode(&Sha256::digest(subject.to_string())[..8]));
     // A Pod that outlived its site could run during a later hold.

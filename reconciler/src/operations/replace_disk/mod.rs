@@ -2,20 +2,20 @@
 //! `docs/src/rules/hold.md`.
 //!
 //! [`standing`] says what is to be worked on, [`begin`] plans a new replacement, and [`next`] decides each step; all three are pure.
-//! `inquiry` reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.
+//! `reads` reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.
 //!
-//! `kubectl holdfast` shares this module, to show the plan and to perform an [`Action`] that the operator is not permitted to. It is not
+//! `kubectl holdfast` shares this module, to show the plan and to perform an action that the operator is not permitted to. It is not
 //! meant for other programs.
 
-mod action;
 pub mod backend;
 pub mod begin;
 pub mod case;
 pub mod check;
 mod decision;
 pub mod helper_pod;
-mod inquiry;
 pub mod next;
+mod permissions;
+mod reads;
 pub mod requests;
 pub(crate) mod standing;
 pub(crate) mod successor;
@@ -27,21 +27,20 @@ mod turn;
 
 use holdfast_crds::reports::status::Time;
 
-pub use self::action::Action;
-pub(crate) use self::decision::Decision;
-pub use self::decision::Work;
-pub(crate) use self::decision::{has_work, plan};
-pub(crate) use self::inquiry::{Found, Inquiry, Pending};
-use crate::site_requests::{Api, Error, Site};
+pub(crate) use self::decision::{Decision, Undecided, has_work, plan};
+pub use self::reads::machine;
+pub(crate) use self::reads::{Read, Readings};
+use crate::act::Action;
+use crate::site_requests::{Api, Error, SiteView};
 
-/// Reads and decides for a site whose status is current. It fails only if the API server does not answer.
-pub async fn decide(api: &Api, site: &Site, now: Time) -> Result<Decision, Error> {
-    let mut found = Box::<Found>::default();
+/// H51: what the operator decides to do next on a site whose status is current. It fails only if the API server does not answer.
+pub async fn next_actions(api: &Api, site: &SiteView, now: Time) -> Result<Vec<Action>, Error> {
+    let mut readings = Box::<Readings>::default();
     loop {
-        match plan(site, &found, now) {
-            Ok(decision) => return Ok(decision),
-            Err(Pending::Failed(error)) => return Err(error),
-            Err(Pending::Needs(inquiry)) => found.ask(inquiry, api, site, now, None).await,
+        match plan(site, &readings, now) {
+            Ok(decision) => return Ok(decision.actions),
+            Err(Undecided::Failed(error)) => return Err(error),
+            Err(Undecided::Needs(read)) => readings.add(read, api, site, now, None).await,
         }
     }
 }

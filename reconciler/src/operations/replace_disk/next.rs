@@ -16,19 +16,20 @@ use super::backend::claims::kept::{self, has_one_copy};
 use super::backend::disk::aside;
 use super::case::{self, Fault};
 use super::helper_pod::{State as Check, state};
-use super::{Action, begin, check, requests, successor, turn};
+use super::{begin, check, requests, successor, turn};
+use crate::act::Action;
 use crate::observe::kubernetes::ready_condition;
 use crate::operations::content::Obstacle;
 use crate::site_requests::machines::{Machine, has_other_identity};
 use crate::site_requests::pending::proof_is_pending;
 use crate::site_requests::request::{self, Plan};
-use crate::site_requests::verdict::{self, Verdict, condition};
-use crate::site_requests::{Error, Site, content};
+use crate::site_requests::verdict::{self, Verdict};
+use crate::site_requests::{Error, SiteView, content};
 
-/// What was read just now.
+/// What the next step is decided from. All of it was read in this reconcile.
 #[derive(Debug, Clone)]
-pub(crate) struct Facts {
-    pub(crate) site: Site,
+pub(crate) struct StepInputs {
+    pub(crate) site: SiteView,
     pub(crate) record: Record,
     /// The Node that had the old disks, and its state.
     pub(crate) node: Option<Node>,
@@ -57,6 +58,8 @@ pub struct Consent {
 pub enum Next {
     /// The operator or Kubernetes is working.
     Wait(String),
+    /// The same for the proof, whose state `FullyReplicated` reports.
+    WaitForProof(String),
     /// The plan needs manual work, which is waited for.
     Manual(String),
     /// Something is wrong.
@@ -93,8 +96,8 @@ const DELETION_SECONDS: i64 = 120;
 type Decision = Result<Next, Error>;
 
 /// An error is something that an administrator must resolve.
-pub(crate) fn next(facts: &Facts, consent: Consent) -> Decision {
-    let Facts { site, record, .. } = facts;
+pub(crate) fn next(facts: &StepInputs, consent: Consent) -> Decision {
+    let StepInputs { site, record, .. } = facts;
     if let Some(why) = verdict::barred(site).or_else(|| turn::refusal(site, record)) {
         return Ok(facts.interrupt_swap(Next::Attention(why)));
     }
@@ -181,7 +184,7 @@ pub(super) fn remove(pod: &Pod, now: Time) -> Next {
 }
 
 /// Whether a finished replacement exits with code 0, after which a script may wipe the old disks.
-pub fn has_succeeded(site: &Site, record: &Record) -> bool {
+pub fn has_succeeded(site: &SiteView, record: &Record) -> bool {
     // An old volume can be older than this record, as after a prune and a new apply.
     let member = record.member.to_string();
     let have_other_copies = record.swap().is_tied_to_node()
@@ -204,13 +207,15 @@ fn of_verdict(verdict: Verdict) -> Next {
 fn append(next: Next, advice: &str) -> Next {
     let both = |message: String| format!("{}. {advice}", message.trim_end_matches('.'));
     match next {
-        Next::Wait(message) | Next::Manual(message) => Next::Manual(both(message)),
+        Next::Wait(message) | Next::WaitForProof(message) | Next::Manual(message) => {
+            Next::Manual(both(message))
+        }
         Next::Attention(message) => Next::Attention(both(message)),
         other => other,
     }
 }
 
-impl Facts {
+impl StepInputs {
     /// The confirmations that are stored for the questions as they would be asked now.
     pub(crate) fn consent(&self) -> Consent {
         let is_given = |question: Question| {
@@ -291,8 +296,7 @@ impl Facts {
                 Next::Write(requests::verify(site, record, true, self.now)?)
             }
             verdict => {
-                let reason =
-                    condition(&site.cluster, ConditionType::FullyReplicated).map(|it| it.reason.as_str());
+                let reason = site.cluster.reason(ConditionType::FullyReplicated);
                 let cannot_complete = [
                     FullyReplicatedReason::PreconditionsNotMet,
                     FullyReplicatedReason::BlockErrors,
@@ -302,10 +306,11 @@ impl Facts {
                 .iter()
                 .any(|stuck| reason == Some(stuck.as_str()));
                 let has_lasted = self.now.seconds_since(record.step_since) > SETTLING_SECONDS;
-                if cannot_complete && has_lasted && !proof_is_pending(&site.cluster) {
-                    append(of_verdict(verdict), if_stuck)
-                } else {
-                    of_verdict(verdict)
+                match verdict {
+                    _ if proof_is_pending(&site.cluster) => of_verdict(verdict),
+                    _ if cannot_complete && has_lasted => append(of_verdict(verdict), if_stuck),
+                    Verdict::Waiting(state) if reason.is_some() => Next::WaitForProof(state),
+                    _ => of_verdict(verdict),
                 }
             }
         }))
@@ -487,7 +492,7 @@ impl Facts {
             return Some(self.store(|it| it.unverified = true));
         }
         let reported =
-            condition(&site.cluster, ConditionType::NodeLocalOutOfService).filter(|_| has_one_copy(site));
+            site.cluster.condition(ConditionType::NodeLocalOutOfService).filter(|_| has_one_copy(site));
         let why = reported.map_or_else(
             || {
                 format!(

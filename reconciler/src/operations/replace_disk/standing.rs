@@ -9,7 +9,7 @@ use holdfast_crds::reports::status::Time;
 use super::backend::claims::kept::ONE_COPY;
 use super::successor::begin::{cycle_request, is_cycle_withdrawn, recovered};
 use super::{begin, next, requests, text};
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::request::Plan;
 
 /// A released member that has no role after this many seconds is not waited for once its request is gone.
@@ -30,7 +30,7 @@ pub(crate) enum Standing {
     Idle(Option<Condition<Reason>>),
 }
 
-pub(crate) fn standing(site: &Site, now: Time) -> Standing {
+pub(crate) fn standing(site: &SiteView, now: Time) -> Standing {
     let cluster = &site.cluster;
     let record = match Record::of(cluster) {
         Ok(record) => record,
@@ -100,7 +100,7 @@ pub(crate) fn standing(site: &Site, now: Time) -> Standing {
 }
 
 /// Whether a replacement that is no longer requested ends now. A member on new disks gets its role first, unless that is stuck.
-fn may_end(site: &Site, record: &Record, now: Time) -> bool {
+fn may_end(site: &SiteView, record: &Record, now: Time) -> bool {
     let is_overdue = now.seconds_since(record.step_since) > RETURNS_WITHIN;
     match record.step {
         _ if record.halted.is_some() => true,
@@ -113,7 +113,7 @@ fn may_end(site: &Site, record: &Record, now: Time) -> bool {
 }
 
 /// Takes over the options of the request. Admission has refused those that can no longer be followed.
-fn follow(site: &Site, record: Record, request: &DiskRequest) -> Standing {
+fn follow(site: &SiteView, record: Record, request: &DiskRequest) -> Standing {
     let Ok(amended) = record.amended(request) else { return Standing::Open(record) };
     if request.content && !amended.content {
         return match begin::with_content(site, &amended) {
@@ -133,7 +133,7 @@ fn follow(site: &Site, record: Record, request: &DiskRequest) -> Standing {
     }
 }
 
-fn paused(site: &Site, record: &Record) -> Standing {
+fn paused(site: &SiteView, record: &Record) -> Standing {
     let resume =
         record.resumption(site.namespace(), site.cluster.metadata.name.as_deref().unwrap_or_default());
     let message = record.halted.clone().unwrap_or_else(|| {
@@ -147,14 +147,14 @@ fn paused(site: &Site, record: &Record) -> Standing {
 }
 
 /// Whether the record of a cancellation still says something: that its request is answered, or why its member stays stopped.
-fn is_needed(site: &Site, record: &Record, request: Option<&DiskRequest>) -> bool {
+fn is_needed(site: &SiteView, record: &Record, request: Option<&DiskRequest>) -> bool {
     site.cluster.has_cancelled_turn()
         || request.is_some_and(|request| record.answers(request))
         || record.halted.is_some() && (record.successor.is_some() || requests::is_held(site, record))
 }
 
 /// A result counts only for a request that asks for exactly what was done.
-fn outcome(site: &Site, record: Option<&Record>) -> Option<Condition<Reason>> {
+fn outcome(site: &SiteView, record: Option<&Record>) -> Option<Condition<Reason>> {
     if let Some(why) = record.and_then(|record| record.halted.clone()) {
         return Some(Condition::no(Reason::Blocked, why));
     }

@@ -1,10 +1,20 @@
 //! The steps of a replacement in words.
 
 use holdfast_crds::operations::replace_disk::{Question, Record, Selection, Step};
-use holdfast_crds::reports::conditions::ReplaceDiskReason as Reason;
+use holdfast_crds::reports::conditions::{Condition, ReplaceDiskReason as Reason};
+use holdfast_crds::reports::details::{DiskProgress, OpenQuestion};
 
-/// In the message of `Replacing`, this separates the step from what it is waiting for.
-pub const DETAIL: &str = "; now: ";
+/// `DiskReplaced` of a replacement that is working, waiting or asking.
+pub(crate) fn condition(progress: &DiskProgress) -> Condition<Reason> {
+    match (&progress.question, &progress.waiting_for) {
+        (Some(OpenQuestion { name, why, annotation, value }), _) => Condition::no(
+            reason_of(*name),
+            format!("{why} {}, set the annotation {annotation}={value}", name.stake()),
+        ),
+        (None, Some(what)) => Condition::no(Reason::Replacing, format!("{}; now: {what}", progress.position)),
+        (None, None) => Condition::no(Reason::Replacing, progress.position.clone()),
+    }
+}
 
 /// The reason with which the operator asks a question.
 pub const fn reason_of(question: Question) -> Reason {

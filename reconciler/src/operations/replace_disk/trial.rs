@@ -12,13 +12,14 @@ use super::check::{self, CONTAINER};
 use super::helper_pod::task::Task;
 use super::helper_pod::{self, State, state};
 use super::next::{self, Next};
-use super::{Action, begin, successor};
+use super::{begin, successor};
+use crate::act::Action;
 use crate::backend::image_trial;
 use crate::backend::trial_pod::{self, Outcome};
 use crate::controller_runtime::admission::Freed;
 use crate::site_requests::backend::is_pod_of;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Api, Error, Site};
+use crate::site_requests::{Api, Error, SiteView};
 
 /// The seconds that a Node may take to pull the image and to run it.
 const WITHIN: i64 = 120;
@@ -26,7 +27,7 @@ const WITHIN: i64 = 120;
 /// What a replacement will need.
 pub struct Trial<'a> {
     api: &'a Api,
-    site: &'a Site,
+    site: &'a SiteView,
     record: &'a Record,
     /// The state of its member's Node.
     machine: Machine,
@@ -48,7 +49,7 @@ pub enum Tried {
 }
 
 /// The name of the Pod that tries the image.
-pub fn name(site: &Site) -> String {
+pub fn name(site: &SiteView) -> String {
     format!("{}-image-trial", site.cluster.name_any())
 }
 
@@ -56,7 +57,7 @@ impl<'a> Trial<'a> {
     /// Reads the objects.
     pub async fn read(
         api: &'a Api,
-        site: &'a Site,
+        site: &'a SiteView,
         record: &'a Record,
         machine: Machine,
     ) -> Result<Self, Error> {

@@ -7,13 +7,14 @@ use holdfast_crds::reports::conditions::{ConditionType, RebuildReason};
 use holdfast_crds::reports::status::Time;
 
 use super::backend::claims::{Member, kept};
+use super::begin;
 use super::case::{self, Fault};
 use super::next::Consent;
-use super::{Action, begin};
+use crate::act::Action;
 use crate::site_requests::backend::has_claims;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::verdict::{self, Verdict, condition};
-use crate::site_requests::{Api, Error, Site, request};
+use crate::site_requests::verdict::{self, Verdict};
+use crate::site_requests::{Api, Error, SiteView, request};
 
 /// A proof that completed within this many seconds, such as the last one of the previous turn, is also the first of this one.
 const REUSED_FOR: i64 = 3600;
@@ -26,7 +27,7 @@ pub(super) enum Due<'s> {
 }
 
 /// The record of the rebuild that the operator is to continue.
-fn continued(site: &Site) -> Option<&MemberRebuild> {
+fn continued(site: &SiteView) -> Option<&MemberRebuild> {
     let cluster = &site.cluster;
     let token =
         cluster.rebuild_token().filter(|_| !cluster.rebuild().is_paused && !cluster.has_cancelled_turn())?;
@@ -35,24 +36,21 @@ fn continued(site: &Site) -> Option<&MemberRebuild> {
         .filter(|record| record.request_token.as_deref() == Some(token) && record.target.is_some())
 }
 
-pub(super) fn due(site: &Site) -> Option<Due<'_>> {
+pub(super) fn due(site: &SiteView) -> Option<Due<'_>> {
     let record = continued(site)?;
     let needs_proof = record.remaining.is_empty()
         && [RebuildReason::Rebuilding, RebuildReason::Stalled]
             .into_iter()
-            .any(|reason| has_reason(site, reason))
+            .any(|reason| site.cluster.has_reason(ConditionType::MembersRebuilt, reason))
         && matches!(verdict::redundancy(site), Verdict::Nothing(_));
     record.next.as_ref().map(Due::Turn).or(needs_proof.then_some(Due::LastProof))
 }
 
-fn has_reason(site: &Site, reason: RebuildReason) -> bool {
-    condition(&site.cluster, ConditionType::MembersRebuilt).is_some_and(|it| it.reason == reason.as_str())
-}
-
 /// U7: why a turn whose member still runs does not continue.
-pub(super) fn refusal(site: &Site, record: &Record) -> Option<String> {
-    let is_refused =
-        record.is_rebuild && record.step == Step::Verify && has_reason(site, RebuildReason::Refused);
+pub(super) fn refusal(site: &SiteView, record: &Record) -> Option<String> {
+    let is_refused = record.is_rebuild
+        && record.step == Step::Verify
+        && site.cluster.has_reason(ConditionType::MembersRebuilt, RebuildReason::Refused);
     is_refused.then(|| "the rebuild is refused; see MembersRebuilt".to_owned())
 }
 
@@ -61,7 +59,7 @@ fn selection(replaces_data: bool) -> Selection {
 }
 
 /// The record with which a turn begins, or why it cannot begin now.
-pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error> {
+pub(super) fn plan(site: &SiteView, turn: &Turn, now: Time) -> Result<Record, Error> {
     let member = request::member_named(site, &turn.member)?;
     let machine = case::node_of(site, &member)
         .map_or(Machine::Unknown, |name| Machine::of(site.machines.nodes.get(name)));
@@ -89,7 +87,7 @@ pub(super) fn plan(site: &Site, turn: &Turn, now: Time) -> Result<Record, Error>
 }
 
 /// Q4: what the volumes of all remaining turns need before the first.
-pub(super) async fn retain_remaining(api: &Api, site: &Site) -> Result<Vec<Action>, Error> {
+pub(super) async fn retain_remaining(api: &Api, site: &SiteView) -> Result<Vec<Action>, Error> {
     let Some(record) = continued(site) else { return Ok(Vec::new()) };
     let mut retain = Vec::new();
     for node in site.members() {

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::storage::claims::BoundVolumes;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use serde_json::{Map, Value};
 
 use super::obstacle::{Cause, Obstacle};
 use super::record::Record;
@@ -92,8 +92,8 @@ pub(crate) struct Member<'a> {
     pub(crate) withheld_image: Option<&'a str>,
     /// The mount paths of its disks.
     pub(crate) mounts: Vec<String>,
-    /// Fields of its GarageNode's status that only its backend knows.
-    pub(crate) own_status: Map<String, Value>,
+    /// What its GarageNode is to record about its place.
+    pub(crate) place: Place,
     /// Why it would not start again if its Pod ended.
     pub(crate) obstacle: Option<Obstacle>,
     /// Only its status is written, because of a damaged record, a conflict or another operator.
@@ -102,6 +102,14 @@ pub(crate) struct Member<'a> {
     pub(crate) held: bool,
     /// A replacement is changing its identity. Only that changes its records and its role, but it must keep running.
     pub(crate) replacing: bool,
+}
+
+/// Where a member on claims runs and what it is bound to. What is unknown stays as it is recorded.
+#[derive(Default)]
+pub(crate) struct Place {
+    pub(crate) kubernetes_node: Option<String>,
+    pub(crate) identity_node: Option<String>,
+    pub(crate) bound_volumes: BoundVolumes,
 }
 
 /// A running process.

@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 use super::member::list;
 use crate::observe::KubernetesView;
 use crate::site::pods;
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 
 /// The most claims in one message. It names the next ones when these are deleted.
 const NAMED_CLAIMS: usize = 12;
@@ -99,29 +99,23 @@ fn was_replaced(view: &KubernetesView, member: &RemovedMember) -> bool {
 }
 
 /// Names the removed members that the spec still describes, and the claims that replaced members have left.
-pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
+pub(crate) fn note(warnings: &mut Vec<String>, view: &KubernetesView) {
     let (replaced, described): (Vec<_>, Vec<_>) =
         removed(view).iter().filter(|member| member.excluded).partition(|member| was_replaced(view, member));
     let left = replaced.into_iter().flat_map(|member| {
         old_claims(view, member).into_iter().filter(|claim| other_user(view, &member.member, claim).is_none())
     });
     let left: Vec<String> = left.take(NAMED_CLAIMS).collect();
-    if condition.is_true() && !left.is_empty() {
-        condition.message = format!(
-            "{}; members that have handed over their data left claims, which you can remove with `kubectl delete pvc -n {} {}`",
-            condition.message,
+    if !left.is_empty() {
+        warnings.push(format!("members that have handed over their data left claims, which you can remove with `kubectl delete pvc -n {} {}`",
             view.cluster.namespace().unwrap_or_default(),
-            left.join(" ")
-        );
+            left.join(" ")));
     }
     let described: BTreeSet<MemberName> =
         described.into_iter().filter_map(RemovedMember::member_name).collect();
-    if condition.is_true() && !described.is_empty() {
+    if !described.is_empty() {
         let who = list(&described, "was", "were");
-        condition.message = format!(
-            "{}; {who} removed and will not be started (see 'Remove a member' in the manual)",
-            condition.message
-        );
+        warnings.push(format!("{who} removed and will not be started (see 'Remove a member' in the manual)"));
     }
 }
 

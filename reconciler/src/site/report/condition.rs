@@ -1,13 +1,13 @@
 //! The condition `NodeLocalPoolsReady` (N17).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::requests::meant_request;
 use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::details::Details;
 use holdfast_crds::text::list;
 use jiff::SignedDuration;
 
@@ -53,47 +53,67 @@ const ORDER: &[PoolsReason] = &[
     PoolsReason::NotObserved,
 ];
 
-/// The condition from everything that was found: the first reason in the order above, and the
-/// messages of all.
-pub(crate) fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
+/// The condition and its details. It has the first reason in the order above, and the messages of all problems and `warnings`.
+pub(crate) fn from_problems(
+    mut problems: Vec<Problem>,
+    warnings: Vec<String>,
+    members: usize,
+) -> (Condition, Details) {
     let rank = |problem: &Problem| ORDER.iter().position(|r| *r == problem.reason).unwrap_or(ORDER.len());
     problems.sort_by_key(rank);
     problems.dedup();
-    let Some(first) = problems.first() else {
-        let message = match members {
-            1 => "the one selected member is active, connected and in the layout".to_owned(),
-            _ => format!("all {members} selected members are active, connected and in the layout"),
-        };
-        return Condition::yes(PoolsReason::Converged, message);
+    let (reason, found) = match (problems.first(), members) {
+        (Some(first), _) => {
+            (first.reason, list::separated(problems.iter().map(|it| &it.message), NAMED, "; "))
+        }
+        (None, 1) => (
+            PoolsReason::Converged,
+            "the one selected member is active, connected and in the layout".to_owned(),
+        ),
+        (None, _) => (
+            PoolsReason::Converged,
+            format!("all {members} selected members are active, connected and in the layout"),
+        ),
     };
-    let reason = first.reason;
-    let message = list::separated(problems.iter().map(|problem| &problem.message), NAMED, "; ");
-    match reason {
+    let message = warnings.iter().fold(found, |message, warning| message + "; " + warning);
+    let condition = match reason {
+        PoolsReason::Converged => Condition::yes(reason, message),
         PoolsReason::NotObserved => Condition::unknown(reason, message),
         _ => Condition::no(reason, message),
-    }
+    };
+    let failing = problems.iter().filter(|it| it.reason == PoolsReason::MemberFails);
+    let is_only = |member: &&MemberName| problems.iter().flat_map(|it| &it.member).all(|it| it == *member);
+    let details = Details {
+        failing_members: failing.flat_map(|it| &it.member).map(ToString::to_string).collect(),
+        affected_member: problems
+            .first()
+            .and_then(|it| it.member.as_ref().filter(is_only))
+            .map(ToString::to_string),
+        warnings,
+        ..Details::default()
+    };
+    (condition, details)
 }
 
 /// Adds how many members run an older template. With `OnDelete`, a Pod gets the new one only when the administrator deletes
 /// it.
-pub(crate) fn note_outdated(condition: &mut Condition, members: &Roster<'_>) {
+pub(crate) fn note_outdated(warnings: &mut Vec<String>, members: &Roster<'_>) {
     let outdated = members
         .all
         .values()
         .filter(|member| member.pod.is_some_and(|pod| !pods::is_gated(pod) && !member.is_current))
         .count();
-    if condition.reason == PoolsReason::Converged && outdated > 0 {
+    if outdated > 0 {
         let runs = if outdated == 1 { "runs" } else { "run" };
-        let _ = write!(
-            condition.message,
-            "; {outdated} of them {runs} an older configuration: see StorageRolloutReady for when they get \
+        warnings.push(format!(
+            "{outdated} of them {runs} an older configuration: see StorageRolloutReady for when they get \
              the new one"
-        );
+        ));
     }
 }
 
 /// Names members whose data disk is clearly smaller than their capacity, by which Garage distributes data.
-pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage: &GarageView) {
+pub(crate) fn note_small(warnings: &mut Vec<String>, members: &Roster<'_>, garage: &GarageView) {
     let Ok(core) = &garage.core else { return };
     let is_small = |member: &&Member<'_>| {
         let state = member.identity().and_then(|id| core.nodes.get(&id));
@@ -104,57 +124,55 @@ pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage
     // Of members with different backends, the one with the most to say decides the advice.
     let profile = small.clone().map(|member| member.profile).max_by_key(|it| it.lower_capacity.len());
     let small: BTreeSet<MemberName> = small.map(|member| member.name.clone()).collect();
-    if let Some(profile) = profile.filter(|_| condition.reason == PoolsReason::Converged) {
+    if let Some(profile) = profile {
         let (whose, how) = (profile.capacity_owner, profile.lower_capacity);
-        let _ = write!(
-            condition.message,
-            "; {} a data disk that is clearly smaller than {whose} capacity: lower the capacity to the \
+        warnings.push(format!(
+            "{} a data disk that is clearly smaller than {whose} capacity: lower the capacity to the \
              size that df shows{how}",
             list(&small, "has", "have")
-        );
+        ));
     }
 }
 
 /// Warns about a running Garage of an untested major version, whatever the reason is: the version may be its cause.
-pub(crate) fn note_untested(condition: &mut Condition, garage: &GarageView) {
+pub(crate) fn note_untested(warnings: &mut Vec<String>, garage: &GarageView) {
     if let Some(warning) =
         garage.core.as_ref().ok().and_then(|core| crate::garage::version::untested(&core.nodes))
     {
-        let _ = write!(condition.message, "; {warning}");
+        warnings.push(warning);
     }
 }
 
 /// Names members that do not see each other, although the node that was asked first sees both.
-pub(crate) fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
-    if condition.reason == PoolsReason::Converged
-        && let Some((viewer, unseen)) = apart.first()
-    {
+pub(crate) fn note_apart(warnings: &mut Vec<String>, apart: &[Apart<'_>]) {
+    if let Some((viewer, unseen)) = apart.first() {
         let unseen: BTreeSet<MemberName> = unseen.iter().map(|member| member.name.clone()).collect();
-        let _ = write!(
-            condition.message,
-            "; {} does not see {} up yet, and the operator is telling it where to find {}",
+        warnings.push(format!(
+            "{} does not see {} up yet, and the operator is telling it where to find {}",
             viewer.name,
             list(&unseen, "", "").trim_end(),
             if unseen.len() == 1 { "it" } else { "them" },
-        );
+        ));
     }
 }
 
 /// Answers requests that another operator would act on.
-pub(crate) fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, String>) {
+pub(crate) fn note_ignored(warnings: &mut Vec<String>, annotations: &BTreeMap<String, String>) {
     let asked = ONE_SHOT.into_iter().filter(|name| annotations.contains_key(&format!("{PREFIX}{name}")));
     let asked: Vec<&str> = asked.take(NAMED).collect();
-    if condition.reason == PoolsReason::Converged && !asked.is_empty() {
-        let _ = write!(
-            condition.message,
-            "; this operator ignores the annotation {}: run the equivalent Garage command, and remove the \
+    if !asked.is_empty() {
+        warnings.push(format!(
+            "this operator ignores the annotation {}: run the equivalent Garage command, and remove the \
              annotation",
             asked.join(", ")
-        );
+        ));
     }
-    // Flux shows no warnings, so only the status can say that a request was misspelled.
+}
+
+/// Flux shows no warnings, so only the status can say that a request was misspelled.
+pub(crate) fn note_misspelled(warnings: &mut Vec<String>, annotations: &BTreeMap<String, String>) {
     if let Some((key, meant)) = annotations.keys().find_map(|key| Some((key, meant_request(key)?))) {
-        let _ = write!(condition.message, "; the annotation {key} has no effect: did you mean {meant}?");
+        warnings.push(format!("the annotation {key} has no effect: did you mean {meant}?"));
     }
 }
 
@@ -217,8 +235,9 @@ pub(crate) fn waiting(
         !crate::site::members::removed::is_leaving(&input.observation.kubernetes, &member.name)
     };
     for member in members.all.values().filter(stays) {
+        let mut report = |problem: Problem| problems.push(problem.about(Some(member.name.clone())));
         if member.record.is_some_and(Record::is_suspended) {
-            problems.push(Problem::new(
+            report(Problem::new(
                 PoolsReason::Suspended,
                 format!(
                     "{} is suspended: the operator changes nothing and launches no repair there",
@@ -231,15 +250,15 @@ pub(crate) fn waiting(
             continue;
         }
         if let Some(problem) = different_identity(member, input) {
-            problems.push(problem);
+            report(problem);
         } else if let Some(problem) = member.hindrance() {
             requeue = requeue.into_iter().chain(member.wake_after).min();
-            problems.push(problem);
+            report(problem);
         } else {
             match &input.observation.garage.core {
                 Err(_) => {
                     silent = true;
-                    problems.extend(member.machine_down());
+                    member.machine_down().into_iter().for_each(report);
                 }
                 Ok(core) => {
                     let Some(id) = member.identity() else { continue };
@@ -251,10 +270,10 @@ pub(crate) fn waiting(
                         // Garage counts a machine without power as up for over a minute.
                         let is_heard =
                             evaluate::is_heard(&input.observation.garage, core, id, evaluate::SILENT_AFTER);
-                        problems.extend(member.machine_down().filter(|_| !is_heard));
+                        member.machine_down().filter(|_| !is_heard).into_iter().for_each(report);
                         continue;
                     };
-                    problems.push(member.machine_down().unwrap_or_else(|| {
+                    report(member.machine_down().unwrap_or_else(|| {
                         Problem::new(
                             PoolsReason::WaitingForMembers,
                             format!("{} ({}) {what}", member.name, id.short()),
@@ -308,4 +327,26 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
             member.name,
         ),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_the_affected_one_only_if_no_other_has_a_problem() {
+        use PoolsReason::{IdentityCollision, MemberFails, NodeNotReady, WaitingForLayoutSync};
+        for (problems, affected, failing) in [
+            (&[(NodeNotReady, "attic"), (WaitingForLayoutSync, "")][..], Some("attic"), &[][..]),
+            (&[(NodeNotReady, "attic"), (NodeNotReady, "cellar")], None, &[]),
+            (&[(IdentityCollision, ""), (NodeNotReady, "attic")], None, &[]),
+            (&[(MemberFails, "attic"), (MemberFails, "cellar")], None, &["attic", "cellar"]),
+        ] {
+            let problem =
+                |&(reason, member)| Problem::new(reason, String::new()).about(MemberName::on_claims(member));
+            let (_, details) = from_problems(problems.iter().map(problem).collect(), Vec::new(), 3);
+            assert_eq!(details.affected_member.as_deref(), affected, "{problems:?}");
+            assert_eq!(details.failing_members, failing);
+        }
+    }
 }

@@ -1,39 +1,31 @@
 //! A3: the condition `Cycling` of a member on claims, and garage-operator's fields beside it.
 
-use holdfast_crds::operations::replace_disk::successor::{self, CYCLING, Origin};
+use holdfast_crds::operations::replace_disk::successor::{self, Origin};
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::reports::conditions::{
     Condition, ConditionType, CycleReason as Reason, ReplaceDiskReason,
 };
-use holdfast_crds::resources::node::GarageNode;
-use jiff::Timestamp;
-use serde_json::{Map, Value, json};
+use holdfast_crds::resources::node::{GarageNode, GarageNodeStatus};
 
-use crate::controller_runtime::status_merge::merge_conditions;
 use crate::observe::KubernetesView;
 
-const FIELDS: [&str; 3] = ["cyclePhase", "cycleSiblingName", "cycleSiblingNodeId"];
-
-/// Adds them to the changes of a status. The typed status lacks the fields, so they are written whenever the condition changes.
-pub(super) fn add(changes: &mut Map<String, Value>, view: &KubernetesView, name: &str, now: Timestamp) {
-    let Some(node) = view.garage_nodes.as_ref().and_then(|nodes| nodes.get(name)) else { return };
+/// Sets the fields in the next `status` of the node, and returns the condition.
+pub(super) fn fill(
+    status: &mut GarageNodeStatus,
+    view: &KubernetesView,
+    node: &GarageNode,
+) -> Condition<Reason> {
     let record = view.cluster.disk_replacement();
-    let record = record.filter(|it| it.successor.is_some() && it.member.garage_node() == Some(name));
-    let (condition, values) = match record.as_ref().filter(|it| !it.is_over(&view.cluster)) {
-        Some(record) => under_way(view, record),
-        None => (at_rest(node, record.as_ref()), [Value::Null, Value::Null, Value::Null]),
-    };
-    let stored = json!(node.status.as_ref().map(|status| &status.conditions));
-    let before = changes.get("conditions").unwrap_or(&stored);
-    let after =
-        merge_conditions(before, &[(CYCLING, &condition.written())], &[], node.metadata.generation, now);
-    if after != *before {
-        changes.insert("conditions".to_owned(), after);
-        changes.extend(FIELDS.map(str::to_owned).into_iter().zip(values));
+    let record = record
+        .filter(|it| it.successor.is_some() && it.member.garage_node() == node.metadata.name.as_deref());
+    if let Some(record) = record.as_ref().filter(|it| !it.is_over(&view.cluster)) {
+        return under_way(status, view, record);
     }
+    (status.cycle_phase, status.cycle_sibling_name, status.cycle_sibling_node_id) = (None, None, None);
+    at_rest(node, record.as_ref())
 }
 
-fn under_way(view: &KubernetesView, record: &Record) -> (Condition<Reason>, [Value; 3]) {
+fn under_way(status: &mut GarageNodeStatus, view: &KubernetesView, record: &Record) -> Condition<Reason> {
     let name = record.successor.as_ref().map_or_default(ToString::to_string);
     let id = view.garage_nodes.as_ref().and_then(|nodes| nodes.get(&name)?.node_id());
     let (reason, phase, what) = match record.step {
@@ -44,14 +36,14 @@ fn under_way(view: &KubernetesView, record: &Record) -> (Condition<Reason>, [Val
     };
     let identity = id.map_or_default(|id| format!(" ({})", id.short()));
     let message = format!("its successor {name}{identity} {what}; see DiskReplaced of the GarageCluster");
-    let reported =
-        view.cluster.status.as_ref().and_then(|it| it.condition(ConditionType::DiskReplaced.as_str()));
-    let condition = match reported.filter(|it| it.reason != ReplaceDiskReason::Replacing.as_str()) {
+    let reported = view.cluster.condition(ConditionType::DiskReplaced);
+    (status.cycle_phase, status.cycle_sibling_name) = (Some(phase.to_owned()), Some(name));
+    status.cycle_sibling_node_id = id.map(|id| id.to_string());
+    match reported.filter(|it| it.reason != ReplaceDiskReason::Replacing.as_str()) {
         None => Condition::yes(reason, message),
         Some(_) if record.step == Step::Cancel => Condition::no(Reason::CancellationBlocked, message),
         Some(_) => Condition::no(Reason::CycleBlocked, message),
-    };
-    (condition, [phase.into(), name.into(), json!(id)])
+    }
 }
 
 fn at_rest(node: &GarageNode, ended: Option<&Record>) -> Condition<Reason> {

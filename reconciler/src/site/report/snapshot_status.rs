@@ -1,10 +1,8 @@
 //! Follows each member's automatic metadata snapshots from what its snapshot worker reports (N92, N93).
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::reports::snapshots::{self, NONE_TAKEN, SnapshotState, Snapshots};
 use holdfast_crds::reports::status::Time;
 use jiff::Timestamp;
@@ -15,7 +13,6 @@ use crate::observe::kubernetes::started_at;
 use crate::observe::{Observation, Worker, WorkerState};
 use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster, list};
-use crate::site::problem::Condition;
 use crate::site::updates::running_config::{self, Source};
 use crate::site::updates::snapshot_default::{self, INTERVAL};
 
@@ -91,10 +88,7 @@ fn taken(process: &Process<'_>, due: Time, was_due: Option<Time>) -> Option<Time
 }
 
 /// Adds the members whose snapshots fail or may not fit, and says if the site takes none.
-pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>, observation: &Observation) {
-    if condition.reason != PoolsReason::Converged {
-        return;
-    }
+pub(crate) fn note(warnings: &mut Vec<String>, site: &Site, members: &Roster<'_>, observation: &Observation) {
     let (mut failing, mut tight) = (Vec::new(), BTreeSet::<MemberName>::new());
     for member in members.all.values() {
         let Some(snapshots) = observe(member, observation) else { continue };
@@ -110,23 +104,19 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>,
         let last = last.map_or_else(|| "unknown".to_owned(), |at| format!("about {at}"));
         let others =
             if failing.len() > 1 { format!(" and of {} more", failing.len() - 1) } else { String::new() };
-        let _ = write!(
-            condition.message,
-            "; the metadata snapshots of {first} (last success: {last}){others} fail: read Garage's log, and check the free \
-             space and the permissions of the snapshot directory"
-        );
+        warnings.push(format!("the metadata snapshots of {first} (last success: {last}){others} fail: read Garage's log, and check the free \
+             space and the permissions of the snapshot directory"));
     }
     if !tight.is_empty() {
-        let _ = write!(
-            condition.message,
-            "; the metadata disk of {} is more than 75 % full, so the next snapshot may fill it: enlarge it",
+        warnings.push(format!(
+            "the metadata disk of {} is more than 75 % full, so the next snapshot may fill it: enlarge it",
             list(&tight, "", "").trim_end()
-        );
+        ));
     }
     let has_own = |lines: &[(&str, String)]| lines.iter().any(|(key, _)| *key == INTERVAL);
     let lacks = !site.pools.is_empty() || site.claims.iter().any(|member| !has_own(&member.own_settings));
     if lacks && !site.has_default_snapshots && snapshot_default::is_unset(&observation.kubernetes.cluster) {
-        let _ = write!(condition.message, "; {NONE_TAKEN}");
+        warnings.push(NONE_TAKEN.to_owned());
     }
 }
 

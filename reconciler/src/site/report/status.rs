@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
+use holdfast_crds::reports::cluster_status::{
+    self, BlockErrorDetails, EndpointsStatus, GarageClusterStatus, HealthStatus,
+};
 use holdfast_crds::reports::conditions::{Condition, ConditionType, PoolsReason, QuorumReason, ReadyReason};
+use holdfast_crds::reports::status::Time;
 use holdfast_crds::text::list;
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Map, Value, json};
 
 use super::condition::is_failure;
-pub(crate) use crate::controller_runtime::status_merge::whole;
+
 use crate::observe::{BlockError, BlockErrors, Core, evaluate, majority};
 use crate::site::Input;
 use crate::site::desired::model::Site;
@@ -19,14 +22,11 @@ use crate::site::members::member::Roster;
 use crate::site::pods::is_ready;
 use crate::site::problem;
 
-/// Fields of the status, by name. Absent ones are left as they are.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct ClusterPart {
-    /// Fields that are written as soon as they change.
-    pub fields: Map<String, Value>,
-    /// Counters that change constantly. Once stored, they are updated only together with another change. `null` removes one
-    /// that is unknown.
-    pub counters: Map<String, Value>,
+/// What the members contribute to the status.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct MembersStatus {
+    /// The stored status, in which the members' fields are current.
+    pub fields: Box<GarageClusterStatus>,
     /// Conditions beside `NodeLocalPoolsReady`.
     pub conditions: Vec<(ConditionType, Condition)>,
 }
@@ -39,8 +39,9 @@ pub(crate) fn fill(
     condition: &problem::Condition,
     cluster: &ClusterView,
     now: Timestamp,
-) -> ClusterPart {
-    let mut part = ClusterPart::default();
+) -> MembersStatus {
+    let stored = input.observation.kubernetes.cluster.status.clone().unwrap_or_default();
+    let mut part = MembersStatus { fields: Box::new(stored), conditions: Vec::new() };
     let core = input.observation.garage.core.as_ref().ok();
     let count = members.all.len();
     let ready = members.all.values().filter(|member| member.pod.is_some_and(is_ready)).count();
@@ -60,37 +61,30 @@ pub(crate) fn fill(
         "Degraded"
     };
     let fields = &mut part.fields;
-    fields.insert("phase".into(), phase.into());
-    fields.insert("replicas".into(), count.into());
-    fields.insert("readyReplicas".into(), ready.into());
-    fields.insert(
-        "selector".into(),
-        format!("{}={},{}={}", label::CLUSTER, site.id.name, label::TIER, label::TIER_STORAGE).into(),
-    );
-    fields.insert("storageReplicas".into(), count.into());
-    fields.insert("storageReadyReplicas".into(), ready.into());
-    fields.insert("observedGeneration".into(), site.generation.into());
-    fields.insert("endpoints".into(), endpoints(site, &input.settings.cluster_domain));
+    fields.phase = Some(phase.to_owned());
+    (fields.replicas, fields.ready_replicas) = (count.try_into().ok(), ready.try_into().ok());
+    (fields.storage_replicas, fields.storage_ready_replicas) = (fields.replicas, fields.ready_replicas);
+    fields.selector =
+        Some(format!("{}={},{}={}", label::CLUSTER, site.id.name, label::TIER, label::TIER_STORAGE));
+    fields.observed_generation = site.generation.into();
+    fields.endpoints = Some(endpoints(site, &input.settings.cluster_domain));
     if let Some(core) = core {
         let health = &core.health;
-        fields.insert("layoutVersion".into(), core.layout.version.0.into());
-        fields
-            .insert("drainingNodes".into(), core.nodes.values().filter(|node| node.draining).count().into());
-        fields.insert(
-            "health".into(),
-            json!({
-                "status": health.status,
-                "healthy": health.status == "healthy",
-                "available": health.status != "unavailable",
-                "knownNodes": health.known_nodes,
-                "connectedNodes": health.connected_nodes,
-                "storageNodes": health.storage_nodes,
-                "storageNodesOk": health.storage_nodes_up,
-                "partitions": health.partitions,
-                "partitionsQuorum": health.partitions_quorum,
-                "partitionsAllOk": health.partitions_all_ok,
-            }),
-        );
+        fields.layout_version = core.layout.version.0.try_into().ok();
+        fields.draining_nodes = core.nodes.values().filter(|node| node.draining).count().try_into().ok();
+        fields.health = Some(HealthStatus {
+            status: Some(health.status.clone()),
+            healthy: Some(healthy),
+            available: Some(health.status != "unavailable"),
+            known_nodes: Some(health.known_nodes.into()),
+            connected_nodes: Some(health.connected_nodes.into()),
+            storage_nodes: Some(health.storage_nodes.into()),
+            storage_nodes_ok: Some(health.storage_nodes_up.into()),
+            partitions: Some(health.partitions.into()),
+            partitions_quorum: Some(health.partitions_quorum.into()),
+            partitions_all_ok: Some(health.partitions_all_ok.into()),
+        });
+        count_blocks(fields, core, input, now);
         let missing = health.partitions.saturating_sub(health.partitions_quorum);
         if has_layout {
             let condition = if missing > 0 {
@@ -110,7 +104,6 @@ pub(crate) fn fill(
             };
             part.conditions.push((ConditionType::QuorumAtRisk, condition.written()));
         }
-        part.counters = counters(core, input, now);
     } else if has_layout {
         let message = "Garage Admin API did not answer".to_owned();
         let condition = Condition::unknown(QuorumReason::NotObserved, message);
@@ -133,23 +126,21 @@ pub(crate) fn fill(
 }
 
 /// `status.endpoints`.
-pub(crate) fn endpoints(site: &Site, domain: &str) -> Value {
+pub(crate) fn endpoints(site: &Site, domain: &str) -> EndpointsStatus {
     let at = |service: &str, port: u16| format!("{service}.{}.svc.{domain}:{port}", site.id.namespace);
     let admin = if site.service.hides_admin { site.id.internal_service() } else { site.id.name.clone() };
-    json!({
-        "s3": at(&site.id.name, site.ports.s3),
-        "admin": at(&admin, site.ports.admin),
-        "rpc": at(&site.id.headless_service(), site.ports.rpc),
-    })
+    EndpointsStatus {
+        s3: Some(at(&site.id.name, site.ports.s3)),
+        admin: Some(at(&admin, site.ports.admin)),
+        rpc: Some(at(&site.id.headless_service(), site.ports.rpc)),
+    }
 }
 
-/// Queue and block errors over the storage nodes, only when every one of them answered; else they are
-/// unknown, and unknown is absent.
-fn counters(core: &Core, input: &Input<'_>, now: Timestamp) -> Map<String, Value> {
+/// Sets the resync queues and the block errors of all storage nodes. They are absent unless every one has answered.
+fn count_blocks(status: &mut GarageClusterStatus, core: &Core, input: &Input<'_>, now: Timestamp) {
     let garage = &input.observation.garage;
     let storage: Vec<&NodeId> =
         core.layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| id).collect();
-    let mut counters = Map::new();
 
     let queues = storage.iter().try_fold(0i64, |sum, id| {
         let workers = garage.workers.get(*id)?.as_ref().ok()?;
@@ -158,47 +149,36 @@ fn counters(core: &Core, input: &Input<'_>, now: Timestamp) -> Map<String, Value
         let queue = resync.filter_map(|worker| worker.queue_length).max()?;
         Some(sum.saturating_add(i64::try_from(queue).unwrap_or(i64::MAX)))
     });
-    let queues = queues.filter(|_| !storage.is_empty());
-    counters.insert("resyncQueueLength".into(), queues.map_or(Value::Null, Value::from));
+    status.resync_queue_length = queues.filter(|_| !storage.is_empty());
 
     let errors: Option<Vec<&BlockErrors>> =
         storage.iter().map(|id| garage.block_errors.get(*id)?.as_ref().ok()).collect();
-    match errors.filter(|_| !storage.is_empty()) {
-        None => {
-            counters.insert("blockErrors".into(), Value::Null);
-            counters.insert("blockErrorDetails".into(), Value::Null);
-        }
-        Some(nodes) => {
-            let count = i32::try_from(evaluate::lacking(nodes.iter().copied()).blocks).unwrap_or(i32::MAX);
-            counters.insert("blockErrors".into(), count.into());
-            let mut worst: BTreeMap<&str, &BlockError> = BTreeMap::new();
-            for error in nodes.iter().flat_map(|node| &node.some) {
-                let known = worst.entry(&error.hash).or_insert(error);
-                if error.error_count > known.error_count {
-                    *known = error;
-                }
-            }
-            let mut top: Vec<_> = worst.into_values().collect();
-            top.sort_by(|a, b| b.error_count.cmp(&a.error_count).then_with(|| a.hash.cmp(&b.hash)));
-            let details = if top.is_empty() {
-                Value::Null
-            } else {
-                let last = top.iter().map(|error| error.last_try_secs_ago).min().unwrap_or(0);
-                json!({
-                    "count": count,
-                    "lastErrorAt": whole(now - seconds(last)),
-                    "topErrors": top.iter().take(10).map(|error| json!({
-                        "blockHash": error.hash,
-                        "errorCount": i32::try_from(error.error_count).unwrap_or(i32::MAX),
-                        "lastAttempt": whole(now - seconds(error.last_try_secs_ago)),
-                        "nextRetry": whole(now + seconds(error.next_try_in_secs)),
-                    })).collect::<Vec<_>>(),
-                })
-            };
-            counters.insert("blockErrorDetails".into(), details);
+    (status.block_errors, status.block_error_details) = (None, None);
+    let Some(nodes) = errors.filter(|_| !storage.is_empty()) else { return };
+    status.block_errors =
+        Some(i32::try_from(evaluate::lacking(nodes.iter().copied()).blocks).unwrap_or(i32::MAX));
+    let mut worst: BTreeMap<&str, &BlockError> = BTreeMap::new();
+    for error in nodes.iter().flat_map(|node| &node.some) {
+        let known = worst.entry(&error.hash).or_insert(error);
+        if error.error_count > known.error_count {
+            *known = error;
         }
     }
-    counters
+    let mut top: Vec<_> = worst.into_values().collect();
+    top.sort_by(|a, b| b.error_count.cmp(&a.error_count).then_with(|| a.hash.cmp(&b.hash)));
+    let listed = top.iter().take(10).map(|error| cluster_status::BlockError {
+        block_hash: Some(error.hash.clone()),
+        error_count: Some(i32::try_from(error.error_count).unwrap_or(i32::MAX)),
+        last_error: None,
+        last_attempt: Some(Time::new(now - seconds(error.last_try_secs_ago))),
+        next_retry: Some(Time::new(now + seconds(error.next_try_in_secs))),
+    });
+    status.block_error_details =
+        top.iter().map(|error| error.last_try_secs_ago).min().map(|last| BlockErrorDetails {
+            count: status.block_errors,
+            last_error_at: Some(Time::new(now - seconds(last))),
+            top_errors: listed.collect(),
+        });
 }
 
 /// Converts seconds from Garage, capped so that a time this far away can be serialized.

@@ -178,7 +178,7 @@ pub(crate) fn plan(
             }
             Serving::Fails(run, why) => {
                 if lasts(run, false) >= FAILS {
-                    problems.push(Problem::new(PoolsReason::MemberFails, why));
+                    problems.push(Problem::new(PoolsReason::MemberFails, why).about(pods::member_of(pod)));
                     leave.extend(is_sent_to(pod).then_some(pod));
                 } else {
                     step.wake_within(SOON);

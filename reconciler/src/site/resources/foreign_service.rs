@@ -1,7 +1,5 @@
 //! N163: a new site does not take the clients of another Garage, whose Service selects Pods by the same common labels.
 
-use std::fmt::Write as _;
-
 use holdfast_crds::names::label;
 use holdfast_crds::reports::conditions::PoolsReason;
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort};
@@ -10,7 +8,7 @@ use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
 use crate::site::members::moved_in;
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 use crate::site::recovery;
 use crate::site::render::labels;
 
@@ -86,16 +84,12 @@ pub(crate) fn is_shared(view: &KubernetesView) -> bool {
 }
 
 /// A site that has members keeps running.
-pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
+pub(crate) fn note(warnings: &mut Vec<String>, view: &KubernetesView) {
     if is_shared(view) {
-        condition
-            .message
-            .push_str("; the site uses the Services of another StatefulSet until its move is complete");
+        warnings
+            .push("the site uses the Services of another StatefulSet until its move is complete".to_owned());
     } else if let Some(why) = view.refused_pods.get(KEY).filter(|_| !is_new(view)) {
-        let _ = write!(
-            condition.message,
-            "; {why}, so its clients may reach another Garage or a member that cannot serve them: remove or rename it"
-        );
+        warnings.push(format!("{why}, so its clients may reach another Garage or a member that cannot serve them: remove or rename it"));
     }
 }
 

@@ -1,8 +1,6 @@
 //! What the operator does for the check of the disks: it publishes the list, applies it to a member that started before it, and reports
 //! where the check is off.
 
-use std::fmt::Write as _;
-
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::ALLOW_START;
@@ -19,7 +17,7 @@ use crate::site::desired::model::Site;
 use crate::site::members::disk_check::report;
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::moved_in;
-use crate::site::problem::{Condition, Problem};
+use crate::site::problem::Problem;
 use crate::site::render::disk_check::{self, AUTHORITIES, list_name};
 use crate::site::render::labels;
 use crate::site::resources::owners;
@@ -157,9 +155,9 @@ pub(crate) fn recheck(site: &Site, members: &Roster<'_>, input: &Input<'_>, acti
 }
 
 /// N154: says where the check is off or was incomplete.
-pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>) {
+pub(crate) fn note(warnings: &mut Vec<String>, site: &Site, members: &Roster<'_>) {
     if site.own_image.is_none() {
-        condition.message += "; disks are not checked before Garage starts, because the chart value members.postponeLifecycle is false";
+        warnings.push("disks are not checked before Garage starts, because the chart value members.postponeLifecycle is false".to_owned());
         return;
     }
     let running = members.all.values().filter_map(|member| member.pod.filter(|_| member.process.is_some()));
@@ -167,16 +165,13 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>)
         running.partition(|pod| pod.spec.as_ref().and_then(disk_check::of).is_some());
     if let Some(pod) = unchecked.first() {
         let more = list::others(unchecked.len());
-        let _ = write!(
-            condition.message,
-            "; the disk check is off in Pod {}{more} until the next restart",
-            pod.name_any()
-        );
+        warnings
+            .push(format!("the disk check is off in Pod {}{more} until the next restart", pod.name_any()));
     }
     let gap = |pod: &&Pod| {
         Some((pod.name_any(), report(pod).map_or(Some("it left no report".to_owned()), |it| it.incomplete)?))
     };
     if let Some((pod, why)) = checked.iter().find_map(gap) {
-        let _ = write!(condition.message, "; the disk check was incomplete in Pod {pod}: {why:.200}");
+        warnings.push(format!("the disk check was incomplete in Pod {pod}: {why:.200}"));
     }
 }

@@ -1,8 +1,6 @@
 //! What the operator does about the init container of N23 after it has run: it reports a failure (N56), and runs it again for a
 //! member in a crash loop (N57).
 
-use std::fmt::Write as _;
-
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
@@ -11,7 +9,6 @@ use crate::act::Action;
 use crate::observe::evaluate;
 use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster};
-use crate::site::problem::Condition;
 use crate::site::render::pod::POSTPONE_LIFECYCLE;
 use crate::site::{Input, pods};
 
@@ -68,7 +65,7 @@ pub(crate) fn plan(
 
 /// N56: names the first member that the init container does not protect.
 pub(crate) fn note(
-    condition: &mut Condition,
+    warnings: &mut Vec<String>,
     site: &Site,
     members: &Roster<'_>,
     input: &Input<'_>,
@@ -98,9 +95,9 @@ pub(crate) fn note(
         })
     });
     if let Some(first) = unprotected.next() {
-        let _ = write!(condition.message, "; {first}");
-        if let more @ 1.. = unprotected.count() {
-            let _ = write!(condition.message, " ({more} more members are unprotected too)");
-        }
+        warnings.push(match unprotected.count() {
+            0 => first,
+            more => format!("{first} ({more} more members are unprotected too)"),
+        });
     }
 }

@@ -159,8 +159,7 @@ fn what_another_operator_left_is_taken_for_what_it_is() {
     let condition = world.plan().condition.unwrap();
     assert_eq!(condition.status, ConditionStatus::True);
     assert!(condition.message.contains("annotation trigger-repair"), "{}", condition.message);
-    let mut parts = crate::status::Parts::default();
-    parts.pools(&world.plan());
+    let parts = crate::status::NextStatus::of_members(&world.kubernetes().cluster, &world.plan());
     let cluster = world.get(Kind::GarageCluster, "site-a").unwrap();
     let write =
         crate::status::plan(&cluster["status"], &parts, Some(1), jiff::Timestamp::UNIX_EPOCH).unwrap();

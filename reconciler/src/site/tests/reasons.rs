@@ -99,7 +99,7 @@ fn counters_that_jump_beyond_all_bounds_leave_a_status_that_can_be_written() {
             garage.block_errors.insert(*id, Ok([error.clone()].into_iter().collect()));
         }
         let planned = world.plan_on(&observation);
-        let counters = planned.status.unwrap().counters.into();
+        let counters = json!(planned.status.unwrap().fields);
         serde_json::from_value::<GarageClusterStatus>(counters).unwrap();
         let written = planned.actions.iter().filter_map(|action| match action {
             Action::MergeStatus { status, .. } => status["lastSeen"].as_str(),

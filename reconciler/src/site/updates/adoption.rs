@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FINALIZER};
+use holdfast_crds::reports::cluster_status::GarageClusterStatus;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -17,8 +18,10 @@ use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::{KubernetesView, Observation};
 use crate::site::members::record::Record;
 
-/// N80: fields of a cluster's status that only garage-operator keeps up to date.
-pub(crate) const UNMAINTAINED: [&str; 3] = ["buildInfo", "layoutHistory", "storageStats"];
+/// N80: removes the fields of a cluster's status that only garage-operator keeps up to date.
+pub(crate) fn clear_unmaintained(status: &mut GarageClusterStatus) {
+    (status.build_info, status.layout_history, status.storage_stats) = (None, None, None);
+}
 
 /// Whether an earlier reconcile has run the whole site.
 fn is_adopted(cluster: &GarageCluster) -> bool {

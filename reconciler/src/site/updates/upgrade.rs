@@ -1,11 +1,8 @@
 //! Tells the rollout which members need a metadata snapshot before they start another Garage version, and whether it fits (N52).
 
-use std::fmt::Write as _;
-
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
 use holdfast_crds::names::clean_path;
-use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::storage::claims::METADATA_MOUNT;
 use k8s_openapi::api::core::v1::Pod;
 
@@ -17,7 +14,6 @@ use crate::operations::rollout::{Pending, Space, Upgrade};
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::record::Record;
 use crate::site::pods;
-use crate::site::problem::Condition;
 
 fn is_suspect(kubernetes: &KubernetesView, node: NodeId) -> bool {
     let redundancy = kubernetes.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
@@ -149,27 +145,18 @@ pub(crate) fn mount_of<'a>(mounts: &'a [String], directory: &str) -> Option<&'a 
 }
 
 /// Adds what would weaken or stop the next upgrade.
-pub(crate) fn note(condition: &mut Condition, members: &Roster<'_>, kubernetes: &KubernetesView) {
-    if condition.reason != PoolsReason::Converged {
-        return;
-    }
+pub(crate) fn note(warnings: &mut Vec<String>, members: &Roster<'_>, kubernetes: &KubernetesView) {
     let mut images =
         members.images.iter().copied().flat_map(|(image, withheld)| withheld.into_iter().chain([image]));
     if let Some(image) = images.find(|image| Version::of_image(image).is_none()) {
-        let _ = write!(
-            condition.message,
-            "; the tag of {image} names no Garage version, so a downgrade or another major version cannot be refused: use a \
-             version tag, with a digest to pin it"
-        );
+        warnings.push(format!("the tag of {image} names no Garage version, so a downgrade or another major version cannot be refused: use a \
+             version tag, with a digest to pin it"));
     }
     let is_lost = |directory: &&str| {
         members.all.values().any(|it| !it.mounts.is_empty() && mount_of(&it.mounts, directory).is_none())
     };
     if let Some(directory) = directory_in_spec(kubernetes).filter(is_lost) {
-        let _ = write!(
-            condition.message,
-            "; spec.storage.metadataSnapshotsDir {directory:?} is not a subdirectory of a member's disk, so snapshots are lost and \
-             Garage is not upgraded: remove or correct that field"
-        );
+        warnings.push(format!("spec.storage.metadataSnapshotsDir {directory:?} is not a subdirectory of a member's disk, so snapshots are lost and \
+             Garage is not upgraded: remove or correct that field"));
     }
 }

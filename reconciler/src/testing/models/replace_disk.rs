@@ -13,12 +13,13 @@ use serde_json::{Value, from_value, json};
 use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
+use crate::act::Action;
 use crate::operations::replace_disk::backend::claims::{Member, plan};
 use crate::operations::replace_disk::backend::{Disks, Objects};
-use crate::operations::replace_disk::next::{Consent, Facts, Next, next};
+use crate::operations::replace_disk::begin;
+use crate::operations::replace_disk::next::{Consent, Next, StepInputs, next};
 use crate::operations::replace_disk::standing::{Standing, standing};
-use crate::operations::replace_disk::{Action, begin};
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::machines::Machine;
 use crate::testing::fixtures::objects::{cluster, id, member, node, pod};
 
@@ -127,7 +128,7 @@ impl State {
         !self.slots[0].claim.is_some_and(|claim| claim.is_old_volume)
     }
 
-    fn site(&self, bug: Bug) -> Site {
+    fn site(&self, bug: Bug) -> SiteView {
         let condition = |kind: &str, is_true: bool, reason: &str| json!({"type": kind, "status": if is_true { "True" } else { "False" }, "reason": reason, "message": "m", "lastTransitionTime": at(0)});
         let (token, is_running, verified, is_valid) = &self.proof;
         let (phase, reason) = match (is_running, is_valid) {
@@ -163,7 +164,8 @@ impl State {
             "redundancy": {"verification": {"phase": phase, "requestToken": token, "startedAt": verified.map(at), "verifiedAt": verified.map(at)}},
             "conditions": [condition("FullyReplicated", reason == "Verified", reason), condition("NodeLocalOutOfService", hold_reason == "SafeToService", hold_reason)],
         });
-        let mut site = Site::new(cluster(&json!(self.annotations), &status), (1..=3).map(member).collect());
+        let mut site =
+            SiteView::new(cluster(&json!(self.annotations), &status), (1..=3).map(member).collect());
         site.cluster.metadata.uid = Some("uid".to_owned());
         for (n, record) in (1..).zip(&mut site.nodes) {
             record.spec = from_value(json!({"clusterRef": {"name": "site-a"}, "zone": "z"})).unwrap();
@@ -190,7 +192,7 @@ impl State {
         .unwrap()
     }
 
-    fn objects(&self, site: &Site, bug: Bug) -> Objects {
+    fn objects(&self, site: &SiteView, bug: Bug) -> Objects {
         let is_stopped = matches!(site.cluster.service(), Some(it) if it.is_off());
         let templates = VOLUMES.map(|name| json!({"metadata": {"name": name}}));
         let workload = json!({"metadata": {"name": MEMBER, "namespace": "objects"},
@@ -242,13 +244,14 @@ impl State {
             let state = match result.map(|has_passed| has_passed || bug == Bug::SeesPassed) {
                 None => json!({"running": {}}),
                 Some(true) => json!({"terminated": {"exitCode": 0}}),
-                Some(false) => json!({"terminated": {"exitCode": 1, "message": "Nothing was changed. It is used."}}),
+                Some(false) => json!({"terminated": {"exitCode": 3, "message": "It is used."}}),
             };
             from_value(json!({"metadata": {"name": "p", "annotations": annotations}, "spec": {"containers": [{"name": "disk"}]},
                 "status": {"containerStatuses": [{"name": "disk", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state}]}}))
             .unwrap()
         });
-        let facts = Facts { site, record, node: None, machine: Machine::Ready, disks, pod, trial: None, now };
+        let facts =
+            StepInputs { site, record, node: None, machine: Machine::Ready, disks, pod, trial: None, now };
         next(&facts, facts.consent()).ok()
     }
 
@@ -275,6 +278,7 @@ impl State {
                     Action::CreatePod(pod) => Some(Change::CreatePod(pod.metadata.annotations.unwrap())),
                     Action::DeletePod(_) => Some(Change::DeletePod),
                     Action::Mark(..) | Action::Taint(_) => None,
+                    other => panic!("no step of a replacement: {other:?}"),
                 };
                 self.pending = actions.into_iter().filter_map(change).collect();
             }

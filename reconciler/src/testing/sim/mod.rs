@@ -11,6 +11,8 @@ pub mod claims;
 pub mod garage;
 pub(crate) mod invariants;
 pub(crate) mod mutation;
+#[cfg(test)]
+mod nonsense;
 pub mod observe;
 pub mod pools;
 #[cfg(test)]

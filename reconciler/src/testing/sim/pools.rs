@@ -22,7 +22,7 @@ use crate::site::members::identity;
 use crate::site::runtime::speed;
 use crate::site::{Input, Memory, Settings, SitePlan, recovery};
 use crate::site_plan::step;
-use crate::status::{Parts, plan as plan_status};
+use crate::status::{NextStatus, plan as plan_status};
 
 pub(crate) const NAMESPACE: &str = "objects";
 pub(crate) const NAME: &str = "site-a";
@@ -102,6 +102,8 @@ pub struct World {
     pub(crate) ledger: Vec<Stored>,
     /// Identities whose own layout still gives them the role that they lost.
     pub missed_removal: BTreeSet<NodeId>,
+    /// Each reconcile is decided again with nonsense in place of every message, and must come to the same.
+    pub checks_messages: bool,
     typed: Typed,
 }
 
@@ -169,6 +171,7 @@ impl World {
             writes: 0,
             ledger: Vec::new(),
             missed_removal: BTreeSet::new(),
+            checks_messages: false,
             typed: Typed::default(),
         };
         world.put(Kind::GarageCluster, cluster);
@@ -389,12 +392,12 @@ impl World {
 
     /// Writes the status as the controller would. Returns whether it wrote.
     pub(crate) fn write_status(&mut self, step: &SitePlan) -> bool {
-        let mut parts = Parts::default();
-        parts.pools(step);
         let typed: Arc<holdfast_crds::resources::v1beta2::GarageCluster> =
             typed(self.get(Kind::GarageCluster, &self.name).unwrap());
         let status = serde_json::to_value(&typed.status).unwrap();
-        parts.recover(&step.recovered, &status);
+        let mut parts = NextStatus::of_members(&typed, step);
+        parts.fields.running_config.clone_from(&step.running);
+        parts.recover(&step.recovered);
         let now = self.now();
         let stored = |entry: &Entry| Stored { token: String::new(), created: now, entry: entry.clone() };
         self.ledger.extend(step.ledger.iter().map(stored));
@@ -493,17 +496,14 @@ impl World {
                 self.layout.version = *version;
                 self.versions.push(self.layout.roles.clone());
             }
+            Action::Annotate { target, annotations, .. } => {
+                let patch = json!({"metadata": {"annotations": annotations}});
+                self.edit(target.kind, &target.name, |object| json_patch::merge(object, &patch));
+            }
             Action::SetWorkerVariable { node, variable, value } => {
                 self.variables.insert((*node, variable.clone()), value.clone());
             }
-            Action::KeepAnnotations { .. }
-            | Action::CreateLayout { .. }
-            | Action::SkipDeadNodes { .. }
-            | Action::LaunchRepair { .. }
-            | Action::Scrub { .. }
-            | Action::Event(_) => {
-                panic!("not the pools' to do: {action:?}")
-            }
+            _ => panic!("not the pools' to do: {action:?}"),
         }
     }
 

@@ -23,12 +23,13 @@ use super::pools::{self, NAMESPACE, World};
 use super::{Garage, answers};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::backend::LiveObjects;
-use crate::decision::disk::DiskMemory;
+use crate::decision::actions::{self, Batch, Source};
+use crate::decision::disk::{self, DiskMemory};
 use crate::decision::factor::FactorInput;
 use crate::decision::federation::FederationInput;
 use crate::decision::gateways::{GatewayInput, GatewayView};
 use crate::decision::guards::Guards;
-use crate::decision::{self, Answers, Decision, DryRun, Input, Need, Undecided};
+use crate::decision::{self, Answers, Decision, DryRun, Input, Need, Plans};
 use crate::garage::Pages;
 use crate::garage::ledger::Stored;
 use crate::observe::{FailedReads, Observation, PeerView, evaluate};
@@ -36,9 +37,26 @@ use crate::operations::federation::probe::Probe;
 use crate::operations::federation::{Attempts, Sources, Survey};
 use crate::operations::gateways::Runs;
 use crate::operations::proof::{self, LaunchOutcome, Timings};
+use crate::operations::replace_disk::backend::Disks;
+use crate::operations::replace_disk::next::StepInputs;
+use crate::operations::replace_disk::{Read, Readings};
 use crate::operations::rpc_secret::Keys;
 use crate::operations::transit;
+use crate::site_requests::machines::Machine;
+use crate::site_requests::{Error, SiteView};
 use crate::{site, status};
+
+/// The actions that this site performs. The tests of the other planners simulate the effects of theirs.
+const SIMULATED: [Source; 8] = [
+    Source::Maintenance,
+    Source::Removal,
+    Source::Rollout,
+    Source::GatewayRoles,
+    Source::Gateways,
+    Source::Members,
+    Source::Proof,
+    Source::DiskReplacement,
+];
 
 /// What one reconcile reads. A test changes it to show what the world does not simulate.
 pub(crate) struct Scene {
@@ -54,6 +72,8 @@ pub(crate) struct Scene {
     pub secrets: Result<(), String>,
     /// The Pods that try images.
     pub trial_pods: BTreeMap<String, std::sync::Arc<Pod>>,
+    /// A disk replacement can read its objects, and goes as far as the hold. Otherwise it waits.
+    pub reads_disks: bool,
     pub entropy: [u8; 32],
     pub now: Timestamp,
     federation: Option<(Survey, Vec<Probe>, Attempts)>,
@@ -88,6 +108,7 @@ impl Scene {
                 attempts: Attempts::new(),
                 refused: &[],
             }),
+            monitor: None,
             disk: DiskMemory::default(),
             entropy: self.entropy,
             now: self.now,
@@ -124,37 +145,43 @@ impl Decision {
         Some(write.action(NAMESPACE, &cluster.name_any(), &cluster.resource_version().unwrap()))
     }
 
-    /// Stores the status, and then performs the actions of a hold or a replacement, a removal, the rollout, the gateways, the members
-    /// and the proof, in the controller's order. `perform` returns whether an action is known to have been executed.
+    /// Performs the urgent actions, stores the status, and then performs the others. `perform` returns whether an action is known to have
+    /// been executed.
     pub(crate) fn execute(&self, scene: &Scene, mut perform: impl FnMut(&Action) -> bool) {
+        let urgent = actions::urgent(self.plans.gateways.as_ref());
+        for action in urgent.iter().flat_map(|it| &it.actions).filter(|it| !matches!(it, Action::Dial(_))) {
+            perform(action);
+        }
         if self.status_write(scene).is_some_and(|write| !perform(&write)) {
             return;
         }
-        let plans = &self.plans;
-        for actions in [&plans.maintenance.actions, &plans.removal.actions] {
-            // Each of these depends on the one before.
-            _ = actions.iter().all(&mut perform);
-        }
-        let restart = plans.rollout.as_ref().and_then(|it| it.action(NAMESPACE));
-        let gateways =
-            plans.gateways.iter().flat_map(|it| [&it.step.routing, &it.step.layout, &it.step.actions]);
-        for action in restart.iter().chain(gateways.flatten()).chain(&plans.site.actions) {
-            perform(action);
-        }
-        for launch in &plans.proof.actions {
-            let outcome = if perform(launch) { LaunchOutcome::Accepted } else { LaunchOutcome::NotExecuted };
-            let written = plans.proof.redundancy.as_ref().unwrap();
-            let next = proof::after_launch(written, launch, outcome, Time::new(scene.now));
-            if next != *written {
-                let name = scene.observation.kubernetes.cluster.name_any();
-                perform(&Action::Patch {
-                    target: Target::namespaced(Kind::GarageCluster, NAMESPACE, &name),
-                    status: true,
-                    patch: PatchBuilder::new().replace(["status", "redundancy"], json!(next)).build(),
-                    dry_run: false,
-                });
+        for Batch { source, actions } in self.actions.iter().filter(|it| SIMULATED.contains(&it.source)) {
+            for action in actions {
+                let is_executed = perform(action);
+                if *source == Source::Proof {
+                    self.record_launch(scene, action, is_executed).iter().for_each(|it| _ = perform(it));
+                }
+                if !is_executed && source.stops_at_failure() {
+                    break;
+                }
             }
         }
+    }
+
+    fn record_launch(&self, scene: &Scene, launch: &Action, is_executed: bool) -> Option<Action> {
+        let outcome = if is_executed { LaunchOutcome::Accepted } else { LaunchOutcome::NotExecuted };
+        let written = self.plans.proof.redundancy.as_ref().unwrap();
+        let next = proof::after_launch(written, launch, outcome, Time::new(scene.now));
+        (next != *written).then(|| Action::Patch {
+            target: Target::namespaced(
+                Kind::GarageCluster,
+                NAMESPACE,
+                &scene.observation.kubernetes.cluster.name_any(),
+            ),
+            status: true,
+            patch: PatchBuilder::new().replace(["status", "redundancy"], json!(next)).build(),
+            dry_run: false,
+        })
     }
 }
 
@@ -251,6 +278,7 @@ impl World {
             keys: Ok(Keys::default()),
             secrets: Ok(()),
             trial_pods: BTreeMap::new(),
+            reads_disks: false,
             entropy: [self.version.to_le_bytes()[0]; 32],
             now: self.now(),
             federation: None,
@@ -261,30 +289,48 @@ impl World {
         }
     }
 
-    /// Decides, and answers each need from the objects. It has no volumes, so a disk replacement waits.
+    /// Decides as the controller does.
     pub(crate) fn decide(&self, scene: &Scene) -> Decision {
-        let (input, mut answers) = (scene.input(), Answers::default());
+        let decision = self.decide_from(scene, &scene.input(), |_| ());
+        if self.checks_messages {
+            super::nonsense::check(self, scene, &decision);
+        }
+        decision
+    }
+
+    /// `change` gets the planners' answers before the disk replacement does.
+    pub(super) fn decide_from(&self, scene: &Scene, input: &Input<'_>, change: fn(&mut Plans)) -> Decision {
+        let mut plans = self.resolve(scene, |answers| decision::plan(input, answers));
+        change(&mut plans);
+        let disk = self.resolve(scene, |answers| disk::plan(input, &plans, answers));
+        decision::conclude(input, plans, disk)
+    }
+
+    /// Answers each need from the objects.
+    pub(crate) fn resolve<T>(&self, scene: &Scene, decide: impl Fn(&Answers) -> Result<T, Need>) -> T {
+        let mut answers = Answers::default();
+
         loop {
-            let is_repeated = match decision::decide(&input, &answers) {
+            let is_repeated = match decide(&answers) {
                 Ok(decision) => return decision,
-                Err(Undecided::Unwritable(why)) => panic!("{why}"),
-                Err(Undecided::Needs(need)) => match need {
-                    Need::Member(member) => {
-                        answers.members.insert(member.clone(), Some(self.live(&member))).is_some()
-                    }
-                    Need::Pod(pod) => {
-                        answers.pods.insert(pod.uid, Some(self.get(Kind::Pod, &pod.name).is_some())).is_some()
-                    }
-                    Need::Keys => answers.keys.replace(scene.keys.clone()).is_some(),
-                    Need::Secrets(_) => answers.secrets.replace(scene.secrets.clone()).is_some(),
-                    Need::TrialPods(_) => answers.trial_pods.replace(Ok(scene.trial_pods.clone())).is_some(),
-                    Need::DryRun(writes) => {
-                        let is_accepted = writes.iter().all(|write| self.would_accept(write));
-                        let answer =
-                            if is_accepted { DryRun::Evaluated(Ok(())) } else { DryRun::Inconclusive };
-                        answers.dry_run.replace(answer).is_some()
-                    }
-                },
+                Err(Need::Member(member)) => {
+                    answers.members.insert(member.clone(), Some(self.live(&member))).is_some()
+                }
+                Err(Need::Pod(pod)) => {
+                    answers.pods.insert(pod.uid, Some(self.get(Kind::Pod, &pod.name).is_some())).is_some()
+                }
+                Err(Need::Keys) => answers.keys.replace(scene.keys.clone()).is_some(),
+                Err(Need::Secrets(_)) => answers.secrets.replace(scene.secrets.clone()).is_some(),
+                Err(Need::TrialPods(_)) => answers.trial_pods.replace(Ok(scene.trial_pods.clone())).is_some(),
+                Err(Need::DryRun(writes)) => {
+                    let is_accepted = writes.iter().all(|write| self.would_accept(write));
+                    let answer = if is_accepted { DryRun::Evaluated(Ok(())) } else { DryRun::Inconclusive };
+                    answers.dry_run.replace(answer).is_some()
+                }
+                Err(Need::Disks(site, read)) => read_disks(scene, *site, read, &mut answers.disks),
+                Err(Need::LeftPod(_)) => answers.left_pod.replace(Ok(None)).is_some(),
+                Err(Need::Permissions(needed)) => answers.permissions.replace(Ok(needed)).is_some(),
+                Err(Need::Volumes) => answers.volumes.replace(Ok(Vec::new())).is_some(),
             };
             assert!(!is_repeated, "a need was raised again after its answer");
         }
@@ -355,6 +401,21 @@ impl World {
         };
         let mut copy = self.objects[target].clone();
         json_patch::patch(&mut copy, patch).is_ok()
+    }
+}
+
+/// Every Node is Ready, and no volume is simulated. Returns whether this was read before.
+fn read_disks(scene: &Scene, site: SiteView, read: Read, readings: &mut Readings) -> bool {
+    let available = if scene.reads_disks { Ok(()) } else { Err(Error::unavailable("no answer")) };
+    match read {
+        Read::Machine(_) => readings.machine.replace(available.map(|()| Machine::Ready)).is_some(),
+        Read::Trial(_) => readings.trial.replace(available.map(|()| None)).is_some(),
+        Read::Objects(record) => {
+            let (machine, disks, now) = (Machine::Ready, Disks::default(), Time::new(scene.now));
+            let facts =
+                StepInputs { site, record: *record, node: None, machine, disks, pod: None, trial: None, now };
+            readings.objects.replace(available.map(|()| facts)).is_some()
+        }
     }
 }
 

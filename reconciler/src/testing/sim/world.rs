@@ -261,6 +261,7 @@ impl World {
                             status: status.to_owned(),
                             reason: new.reason.as_str().to_owned(),
                             message: new.message.clone(),
+                            summary: step.summary.clone(),
                             since,
                         });
                     }

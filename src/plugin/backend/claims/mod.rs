@@ -10,6 +10,7 @@ use std::fmt::Write as _;
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::text::manifest::to_yaml;
+use holdfast_reconciler::act::Action;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::backend::disk::New;
 use crate::backend::held;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::helper_pod::{self, await_deletion};
 use crate::restore::Disk;
 use crate::{Failure, print, request};
@@ -43,7 +44,7 @@ pub(crate) struct Options {
 
 /// A member that is held and stopped.
 struct Held {
-    site: Site,
+    site: SiteView,
     member: Member,
     since: Option<Time>,
 }
@@ -62,7 +63,7 @@ impl Held {
 
     async fn of(
         api: &Cluster,
-        site: Site,
+        site: SiteView,
         name: &MemberName,
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
@@ -150,7 +151,7 @@ impl<'a> Replacement<'a> {
 /// `disk` for a member on claims: the manifest of a Job that works on its metadata claim.
 pub(crate) async fn disk_job(
     api: &Cluster,
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     new: New,
     keep: &[String],
@@ -194,7 +195,7 @@ pub(crate) async fn disk_job(
 /// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.
 pub(crate) async fn access(
     api: &Cluster,
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
@@ -286,7 +287,7 @@ fn describe(step: &ClaimAction) -> String {
 /// H31: retains the volume `keep`, and then deletes its claim. `since` is when the member was stopped.
 async fn delete_claim(
     api: &Cluster,
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     since: Option<Time>,
     claim: &PersistentVolumeClaim,
@@ -296,7 +297,7 @@ async fn delete_claim(
     if let Some(volume) = keep {
         let now = Time::new(jiff::Timestamp::now());
         let record = kept::record(site, member, claim, successor.cloned(), since, now);
-        let stored = api.patch_volume(&volume, kept::patch(&record)).await?;
+        let stored = api.patch_volume(&volume, record.patch()).await?;
         if !kept::is_retained(&stored) || kept::record_of(&stored, site).as_ref() != Some(&record) {
             return Err(Failure::error(format!(
                 "volume {volume} does not have the reclaim policy Retain for claim {}, so the claim was not deleted; check \
@@ -305,7 +306,7 @@ async fn delete_claim(
             )));
         }
     }
-    api.delete_claim(claim).await?;
+    api.execute(&Action::DeleteClaim(Box::new(claim.clone()))).await?;
     await_deletion(api, claim).await
 }
 

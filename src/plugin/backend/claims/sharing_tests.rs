@@ -7,8 +7,7 @@ use holdfast_crds::names::label;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-use super::kept;
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::fixtures::{cluster, member};
 use crate::report::report;
 
@@ -25,10 +24,10 @@ fn condition(kind: &str, status: &str, reason: &str) -> Value {
 }
 
 /// A site with one member on claims.
-fn site(annotations: &Value, status: &Value) -> Site {
+fn site(annotations: &Value, status: &Value) -> SiteView {
     let mut node = member(1);
     node.spec = serde_json::from_value(json!({"clusterRef": {"name": "site-a"}, "zone": "z"})).unwrap();
-    Site::new(cluster(annotations, status), vec![node])
+    SiteView::new(cluster(annotations, status), vec![node])
 }
 
 fn bound(source: Value) -> Value {
@@ -39,7 +38,7 @@ fn bound(source: Value) -> Value {
 
 fn kept(name: &str, source: Value, replaced: u8) -> Value {
     let record = json!({"site": "objects/site-a", "member": "site-a-storage-1", "claim": "data", "claimUid": "c-1", "replacedAt": at(replaced)});
-    let mut volume = json!({"metadata": kept::patch(&serde_json::from_value(record).unwrap())["metadata"], "status": {"phase": "Released"}});
+    let mut volume = json!({"metadata": holdfast_crds::operations::replace_disk::KeptRecord::patch(&serde_json::from_value(record).unwrap())["metadata"], "status": {"phase": "Released"}});
     volume["spec"] = source;
     volume["metadata"]["name"] = json!(name);
     volume["spec"]["claimRef"] = json!({"uid": "c-1"});

@@ -15,7 +15,7 @@ use holdfast_reconciler::site_requests::ErrorKind;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::helper_pod::tests::{Program, helper};
 use crate::report::tests::{cluster, member, service};
 
@@ -37,7 +37,7 @@ disk() { mkdir -p "node$1" && mount -t tmpfs disk "node$1"; }
 machine node
 "#;
 
-fn site_in(phase: &str, pool: &Value) -> Site {
+fn site_in(phase: &str, pool: &Value) -> SiteView {
     let mut status = crate::fixtures::status("NodeLocalOutOfService", "True");
     status["conditions"][0]["reason"] = json!("SafeToService");
     status["nodeLocalService"] = service("kn-2", "OutOfService", phase);
@@ -46,7 +46,7 @@ fn site_in(phase: &str, pool: &Value) -> Site {
     let mut whole = json!({"name": "fast", "selector": {}, "capacity": "1Gi"});
     whole.as_object_mut().unwrap().extend(pool.as_object().unwrap().clone());
     cluster.spec.storage.as_mut().unwrap().node_local_pools[0] = serde_json::from_value(whole).unwrap();
-    Site::new(cluster, vec![member(1), member(2)])
+    SiteView::new(cluster, vec![member(1), member(2)])
 }
 
 fn pool(metadata: &str, data: &str) -> Value {
@@ -312,7 +312,7 @@ fn new_directories_belong_to_the_user_that_garage_runs_as() {
 
 #[test]
 fn no_script_is_printed_for_a_member_that_may_run() {
-    let printed = |site: &Site, member| text(site, member, New::All, &[], &[], None);
+    let printed = |site: &SiteView, member| text(site, member, New::All, &[], &[], None);
     let failure = printed(&site_in("Terminating", &pool(META, DATA)), "kn-2").unwrap_err();
     assert_eq!(
         (failure.kind, failure.what.contains("hold -n objects site-a fast/kn-2")),

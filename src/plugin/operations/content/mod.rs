@@ -11,9 +11,8 @@ pub(crate) use holdfast_reconciler::site_requests::content::*;
 use holdfast_terminal::disks::{self, Disks, Finding, Space};
 use jiff::Timestamp;
 
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::report::Report;
-use crate::verdict::condition;
 use holdfast_terminal::style::Style;
 
 /// The disks of a site's storage nodes. `nodes` are its GarageNodes.
@@ -60,10 +59,10 @@ pub(crate) fn text(report: &Report, style: Style, now: Timestamp) -> String {
 }
 
 /// W9: what is known of the copies that remain when the disk of `identity` is wiped. `how` says how to have them read.
-pub(crate) fn offer(site: &Site, identity: NodeId, how: &str, now: Time) -> String {
+pub(crate) fn offer(site: &SiteView, identity: NodeId, how: &str, now: Time) -> String {
     let last_read =
         disks::last_read(&disks(&site.cluster, &site.members().collect::<Vec<_>>()), identity, now);
-    match condition(&site.cluster, ConditionType::ContentVerified) {
+    match site.cluster.condition(ConditionType::ContentVerified) {
         _ if is_running(&site.cluster) => {
             format!("{last_read} The member keeps running until the proof of content has read them again.")
         }
@@ -84,7 +83,7 @@ mod tests {
     use crate::report::tests::{cluster, id, member};
     use crate::verdict::Verdict;
 
-    fn site(token: &str, conditions: &[(&str, &str, &str)], completed: bool) -> Site {
+    fn site(token: &str, conditions: &[(&str, &str, &str)], completed: bool) -> SiteView {
         let at = "2026-01-02T03:00:00Z";
         let condition = |(kind, status, reason): &(&str, &str, &str)| json!({"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at});
         let status = json!({
@@ -92,7 +91,7 @@ mod tests {
             "contentProof": {"requestToken": "one", "startedAt": at, "completedAt": completed.then_some(at)},
             "memberHealth": [{"nodeId": id(1), "observed": true}, {"nodeId": id(2), "observed": true, "neverScrubbed": true}],
         });
-        Site::new(cluster(&json!({key::VERIFY_CONTENT: token}), &status), (1..=3).map(member).collect())
+        SiteView::new(cluster(&json!({key::VERIFY_CONTENT: token}), &status), (1..=3).map(member).collect())
     }
 
     #[test]

@@ -12,9 +12,9 @@ use holdfast_crds::text::units::count;
 use serde_json::{Value, json};
 
 use crate::cli::{Goal, WaitFlags};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operands::OfSite;
-use crate::verdict::{self, Verdict, condition, not_yet, words};
+use crate::verdict::{self, Verdict, not_yet, words};
 use crate::{Failure, print, report, request, wait};
 use holdfast_reconciler::site_requests::writers;
 use holdfast_terminal::code;
@@ -83,11 +83,17 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
 }
 
 /// `withdraw raise-replication-factor`, while the factor has to return with it.
-pub(crate) async fn withdraw(api: &Cluster, site: &Site, dry_run: bool) -> Result<(), Failure> {
+pub(crate) async fn withdraw(api: &Cluster, site: &SiteView, dry_run: bool) -> Result<(), Failure> {
     perform(api, site, &roll_back(site)?, false, dry_run).await
 }
 
-async fn perform(api: &Cluster, site: &Site, edit: &Edit, asks: bool, dry_run: bool) -> Result<(), Failure> {
+async fn perform(
+    api: &Cluster,
+    site: &SiteView,
+    edit: &Edit,
+    asks: bool,
+    dry_run: bool,
+) -> Result<(), Failure> {
     let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
     print(&format!("{}: {}\n", site.name(), edit.text))?;
     api.patch_site(name, &edit.patch(site), true).await?;
@@ -117,7 +123,7 @@ async fn perform(api: &Cluster, site: &Site, edit: &Edit, asks: bool, dry_run: b
 
 impl Edit {
     /// Admission checks it against the object as it is by then.
-    fn patch(&self, site: &Site) -> Value {
+    fn patch(&self, site: &SiteView) -> Value {
         let mut patch = json!({
             "metadata": {"uid": site.cluster.metadata.uid, "annotations": {RAISE_FACTOR: self.request.map(|it| it.to_string())}},
             "spec": {"replication": {"factor": self.factor}},
@@ -142,12 +148,12 @@ impl Edit {
     }
 }
 
-fn members(site: &Site) -> Vec<&GarageNode> {
+fn members(site: &SiteView) -> Vec<&GarageNode> {
     site.members().collect()
 }
 
 /// `None` if exactly this is requested already.
-fn raise(site: &Site, request: FactorRequest, replicas: Option<usize>) -> Result<Option<Edit>, Failure> {
+fn raise(site: &SiteView, request: FactorRequest, replicas: Option<usize>) -> Result<Option<Edit>, Failure> {
     let FactorRequest { from, to } = request;
     if site.cluster.factor_request().and_then(Result::ok) == Some(request) && replicas.is_none() {
         return Ok(None);
@@ -197,7 +203,7 @@ pub(crate) fn reversible(cluster: &GarageCluster) -> Option<FactorRequest> {
     }
 }
 
-fn roll_back(site: &Site) -> Result<Edit, Failure> {
+fn roll_back(site: &SiteView) -> Result<Edit, Failure> {
     let Some(FactorRequest { from, to }) = reversible(&site.cluster) else {
         return Err(
             match site
@@ -251,10 +257,10 @@ pub(crate) fn lead(cluster: &GarageCluster, conditions: &mut [report::Condition]
 }
 
 /// The verdict of `wait --for factor`.
-pub(crate) fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     let (request, change) = (cluster.factor_request().and_then(Result::ok), cluster.factor_change());
-    let reported = condition(cluster, ConditionType::ReplicationFactorRaised);
+    let reported = cluster.condition(ConditionType::ReplicationFactorRaised);
     let is_unseen = reported.is_none_or(|it| it.observed_generation < cluster.metadata.generation);
     match change.map(|change| (change.phase, change.request())) {
         None if request.is_none() => {

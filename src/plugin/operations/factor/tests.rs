@@ -2,7 +2,7 @@
 use super::*;
 use crate::report::tests::{cluster, member};
 
-fn site(request: Option<&str>, phase: Option<&str>, running: u8) -> Site {
+fn site(request: Option<&str>, phase: Option<&str>, running: u8) -> SiteView {
     let at = "2030-01-01T00:00:00Z";
     let change = phase
         .map(|phase| json!({"from": 2, "to": 3, "phase": phase, "phaseStartedAt": at, "progressAt": at}));
@@ -11,7 +11,7 @@ fn site(request: Option<&str>, phase: Option<&str>, running: u8) -> Site {
         "runningConfig": {"databaseEngine": "lmdb", "replicationFactor": running, "consistencyModes": []},
     });
     let annotations = request.map_or_else(|| json!({}), |request| json!({RAISE_FACTOR: request}));
-    Site::new(cluster(&annotations, &status), (1..=3).map(member).collect())
+    SiteView::new(cluster(&annotations, &status), (1..=3).map(member).collect())
 }
 
 #[test]

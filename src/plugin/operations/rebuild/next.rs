@@ -7,9 +7,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::Failure;
 use crate::cli::Goal;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::operations::replace_disk::intent;
-use crate::verdict::{self, Verdict, condition, not_yet, words};
+use crate::verdict::{self, Verdict, not_yet, words};
 use holdfast_terminal::code;
 
 const UNSEEN: &str = "the operator has not seen the request yet";
@@ -33,13 +33,13 @@ pub(crate) enum Next {
 fn current(cluster: &GarageCluster) -> Option<&Condition> {
     let is_its =
         |token| cluster.member_rebuild().is_some_and(|record| record.request_token.as_deref() == Some(token));
-    condition(cluster, ConditionType::MembersRebuilt).filter(|it| {
+    cluster.condition(ConditionType::MembersRebuilt).filter(|it| {
         it.observed_generation == cluster.metadata.generation && cluster.rebuild_token().is_none_or(is_its)
     })
 }
 
 /// `token` is the rebuild that the command follows. An error ends the command.
-pub(crate) fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
+pub(crate) fn next(site: &SiteView, token: Option<&str>) -> Result<Next, Failure> {
     let (cluster, arguments) = (&site.cluster, site.arguments());
     // U7: neither a pause nor a withdrawal leaves a member out of service.
     if let Some(turn) =
@@ -105,7 +105,7 @@ pub(crate) fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
 }
 
 /// `wait --for rebuild`.
-pub(crate) fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
     let is = |it: &Condition, reason: Reason| it.reason == reason.as_str();
     match current(cluster) {
@@ -114,7 +114,7 @@ pub(crate) fn verdict(site: &Site) -> Verdict {
         Some(it) if is(it, Reason::Paused) && cluster.rebuild().is_paused => Verdict::Expected(words(it)),
         Some(it) => {
             let has_turn = cluster.member_rebuild().is_some_and(|record| record.current.is_some());
-            match (not_yet(site, Some(it)), condition(cluster, ConditionType::DiskReplaced)) {
+            match (not_yet(site, Some(it)), cluster.condition(ConditionType::DiskReplaced)) {
                 (Verdict::Waiting(what), Some(turn)) if has_turn => {
                     Verdict::Waiting(format!("{what}; {}", turn.message))
                 }
@@ -122,7 +122,7 @@ pub(crate) fn verdict(site: &Site) -> Verdict {
             }
         }
         None if cluster.rebuild_token().is_some()
-            || condition(cluster, ConditionType::MembersRebuilt).is_some() =>
+            || cluster.condition(ConditionType::MembersRebuilt).is_some() =>
         {
             Verdict::Waiting(UNSEEN.to_owned())
         }

@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::Arguments;
 use crate::Failure;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::operations::replace_disk::intent as turn;
 use crate::request::{self, Also, Change, Plan};
 use holdfast_reconciler::site_requests::writers;
@@ -78,7 +78,7 @@ fn edit(cluster: &GarageCluster, arguments: &Arguments) -> Result<(Value, Garage
 }
 
 /// U9: the same command resumes an open rebuild and repeats the result of a complete one, so that a script can simply run it again.
-pub(crate) fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Result<Intent, Failure> {
+pub(crate) fn intent(site: &SiteView, arguments: &Arguments, now: Timestamp) -> Result<Intent, Failure> {
     let cluster = &site.cluster;
     let (spec, target) = edit(cluster, arguments)?;
     let state = cluster.rebuild();
@@ -154,7 +154,7 @@ pub(crate) fn intent(site: &Site, arguments: &Arguments, now: Timestamp) -> Resu
 }
 
 /// The change with which the operator continues after a turn that is paused or was cancelled.
-fn resumed_turn(site: &Site, token: &str) -> Result<Option<Also>, Failure> {
+fn resumed_turn(site: &SiteView, token: &str) -> Result<Option<Also>, Failure> {
     let Some(record) = turn::stored(site)?.filter(|record| record.is_rebuild) else { return Ok(None) };
     if record.step == Step::Cancelled {
         return Ok(Some((REPLACE_DISK, None)));
@@ -164,7 +164,7 @@ fn resumed_turn(site: &Site, token: &str) -> Result<Option<Also>, Failure> {
 }
 
 /// `--pause`.
-pub(crate) fn pause(site: &Site) -> Result<Plan, site_requests::Error> {
+pub(crate) fn pause(site: &SiteView) -> Result<Plan, site_requests::Error> {
     if site.cluster.rebuild_token().is_none() {
         return Err(site_requests::Error::nothing(format!("{} has no rebuild to pause", site.name())));
     }

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use super::next::{Next, next};
 use super::request::{self, Intent};
 use super::{Arguments, text};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::freshness::Checker;
 use crate::operations::replace_disk::{Flow, Follower, Input, expiry, now};
 use crate::request::Mode;
@@ -88,7 +88,7 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
 }
 
 /// Refuses a user who would lack a permission when a member is stopped, and a class that does not exist.
-async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Result<(), Failure> {
+async fn check_access(api: &Cluster, site: &SiteView, target: &GarageCluster) -> Result<(), Failure> {
     // The operator gives a member its successor without help.
     let members = site.members().filter_map(GarageNode::member).filter(|_| fit::factor(&site.cluster) >= 3);
     let needed: std::collections::BTreeSet<_> =
@@ -112,7 +112,7 @@ async fn check_access(api: &Cluster, site: &Site, target: &GarageCluster) -> Res
 }
 
 /// H51: retains the volumes that the turns will replace. The operator may not be permitted to, and the command may not be running then.
-async fn retain(api: &Cluster, site: &Site, intent: &Intent) -> Result<(), Failure> {
+async fn retain(api: &Cluster, site: &SiteView, intent: &Intent) -> Result<(), Failure> {
     let (group, record) =
         (intent.target.group_volumes(), site.cluster.member_rebuild().filter(|_| !intent.is_new));
     for node in site.members() {
@@ -135,7 +135,7 @@ async fn retain(api: &Cluster, site: &Site, intent: &Intent) -> Result<(), Failu
             Selection::One(METADATA.to_owned())
         };
         for action in member.retain(&new) {
-            Box::pin(action.perform(api)).await?;
+            api.execute(&action).await?;
         }
     }
     Ok(())
@@ -228,7 +228,7 @@ impl Run<'_> {
     }
 
     /// Says when a turn begins or ends.
-    fn announce(&mut self, site: &Site, turn: Option<&Record>) {
+    fn announce(&mut self, site: &SiteView, turn: Option<&Record>) {
         if self.turn.as_ref().map(|it| it.started_at) == turn.map(|it| it.started_at) {
             return;
         }

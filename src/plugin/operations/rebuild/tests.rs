@@ -10,7 +10,7 @@ use super::request::{Intent, intent};
 use super::verdict;
 use crate::Failure;
 use crate::cli::{Cli, Command};
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::report::tests::{cluster, id, member};
 use crate::verdict::Verdict;
 use holdfast_reconciler::operations::replace_disk::backend::claims::supply::Supply;
@@ -20,7 +20,7 @@ const TIME: &str = "2026-01-02T03:00:00Z";
 const TOKEN: &str = "kubectl-1767322800";
 
 /// A pool of three healthy members on LMDB. `reason` is that of `MembersRebuilt`.
-fn site(annotations: &Value, record: Option<(&str, Value)>) -> Site {
+fn site(annotations: &Value, record: Option<(&str, Value)>) -> SiteView {
     let running =
         json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});
     let mut status = json!({"runningConfig": running});
@@ -29,7 +29,7 @@ fn site(annotations: &Value, record: Option<(&str, Value)>) -> Site {
         status["memberRebuild"] = record;
         status["conditions"] = json!([{"type": "MembersRebuilt", "status": "False", "reason": reason, "message": "why", "lastTransitionTime": TIME}]);
     }
-    Site::new(cluster(annotations, &status), (1..=3).map(member).collect())
+    SiteView::new(cluster(annotations, &status), (1..=3).map(member).collect())
 }
 
 fn waiting_for(n: u8) -> (&'static str, Value) {
@@ -37,11 +37,11 @@ fn waiting_for(n: u8) -> (&'static str, Value) {
     ("Rebuilding", json!({"requestToken": "one", "remaining": ["fast/kn-2"], "next": turn}))
 }
 
-fn completed() -> Site {
+fn completed() -> SiteView {
     site(&json!({REBUILD: "one"}), Some(("Completed", json!({"requestToken": "one", "completedAt": TIME}))))
 }
 
-fn ask(site: &Site, flags: &str) -> Result<Intent, Failure> {
+fn ask(site: &SiteView, flags: &str) -> Result<Intent, Failure> {
     let line = format!("kubectl-holdfast rebuild {flags}");
     let Command::Rebuild(arguments) = Cli::parse_from(line.split_whitespace()).command else {
         panic!("{line}")

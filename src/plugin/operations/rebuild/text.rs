@@ -8,10 +8,10 @@ use holdfast_crds::text::units::count;
 
 use super::request::Intent;
 use crate::backend::claims::kept;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 
 /// The plan that is shown before the question.
-pub(crate) fn plan(site: &Site, intent: &Intent) -> String {
+pub(crate) fn plan(site: &SiteView, intent: &Intent) -> String {
     let cluster = &site.cluster;
     let all = site.members().filter(|node| node.member().is_some()).count();
     let left =
@@ -41,7 +41,7 @@ pub(crate) fn plan(site: &Site, intent: &Intent) -> String {
 }
 
 /// The result, with what may be deleted.
-pub(crate) fn result(site: &Site) -> String {
+pub(crate) fn result(site: &SiteView) -> String {
     let is_proven = kept::valid_proof(site).is_some();
     let mut text = format!("{}: the members are rebuilt", site.name());
     text += if is_proven {

@@ -9,10 +9,10 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use crate::cli::{Goal, WaitFlags};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::operands::OfMember;
 use crate::request::{self, Mode, Plan, find};
-use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
+use crate::verdict::{Verdict, not_requested, not_yet, words};
 use crate::{Failure, print, wait};
 use holdfast_terminal::code;
 
@@ -57,7 +57,12 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
 }
 
 /// `cancel` for a removal.
-pub(crate) async fn cancel(api: &Cluster, site: &Site, member: &str, dry_run: bool) -> Result<(), Failure> {
+pub(crate) async fn cancel(
+    api: &Cluster,
+    site: &SiteView,
+    member: &str,
+    dry_run: bool,
+) -> Result<(), Failure> {
     let node = find(site, member)?;
     let plan = withdraw(site, node)?;
     api.patch_garage_node(&node.name_any(), &patch(node, &plan), dry_run).await?;
@@ -79,7 +84,7 @@ fn name(node: &GarageNode) -> String {
     node.member().map_or_default(|member| member.to_string())
 }
 
-fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {
+fn ask(site: &SiteView, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {
     let (member, refuse) = (name(node), |why: String| Failure::with(code::ACT, why));
     let Some(record) = site.cluster.member_removal().filter(|record| record.accepts_requests) else {
         return Err(refuse(format!(
@@ -122,7 +127,7 @@ fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {
     })
 }
 
-fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
+fn withdraw(site: &SiteView, node: &GarageNode) -> Result<Plan, Failure> {
     let (cluster, member) = (&site.cluster, name(node));
     let is_own = |garage_node: &str| garage_node == node.name_any();
     if cluster.removal().is_some_and(|it| it.phase == RemovalPhase::Cleaning && is_own(&it.garage_node)) {
@@ -163,9 +168,9 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
 }
 
 /// The result of an earlier removal never answers the current request.
-pub(crate) fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
-    let reported = condition(cluster, ConditionType::MemberRemoved);
+    let reported = cluster.condition(ConditionType::MemberRemoved);
     let requests = removal::requests(cluster, site.members());
     let is_answered = cluster.removal().is_some_and(|it| {
         it.phase == RemovalPhase::Waiting && requests.iter().any(|node| node.name_any() == it.garage_node)
@@ -186,7 +191,7 @@ mod tests {
     use crate::report::tests::{cluster, id, member};
 
     /// A site on which the removal of `fast/kn-1` has this phase, and those of `drained` are requested.
-    fn site(phase: &str, status: &str, reason: &str, drained: &[u8]) -> Site {
+    fn site(phase: &str, status: &str, reason: &str, drained: &[u8]) -> SiteView {
         let time = "2026-01-01T00:00:00Z";
         let current =
             json!({"member": "fast/kn-1", "garageNode": member(1).name_any(), "phase": phase, "since": time});
@@ -200,7 +205,7 @@ mod tests {
                 .extend(drained.contains(&n).then(|| (DRAIN.to_owned(), "true".to_owned())));
             node
         });
-        Site::new(cluster(&json!({}), &status), nodes.collect())
+        SiteView::new(cluster(&json!({}), &status), nodes.collect())
     }
 
     #[test]
@@ -231,7 +236,7 @@ mod tests {
 
     #[test]
     fn nothing_is_requested_from_an_operator_that_would_take_it_for_another_operators_work() {
-        let site = Site::new(cluster(&json!({}), &json!({})), vec![member(1)]);
+        let site = SiteView::new(cluster(&json!({}), &json!({})), vec![member(1)]);
         assert!(ask(&site, &site.nodes[0], false).unwrap_err().what.contains("members.manage=false"));
     }
 

@@ -6,7 +6,7 @@ use holdfast_crds::text::units::decimal_size;
 
 use holdfast_reconciler::operations::proof::Timings;
 
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::estimate::{Proof, about};
 use holdfast_crds::operations::replace_disk::{Record, Step};
 
@@ -14,7 +14,7 @@ use holdfast_crds::operations::replace_disk::{Record, Step};
 const SHORT_STEP: i64 = 30;
 
 /// Seconds that are left.
-pub(crate) fn seconds_left(site: &Site, record: &Record, now: Time) -> i64 {
+pub(crate) fn seconds_left(site: &SiteView, record: &Record, now: Time) -> i64 {
     let proof = |step: Step| Proof::of(site, record.proof_seconds, step == Step::Refill);
     let of = |step: Step| match step {
         Step::Verify | Step::Refill if step == record.step => proof(step).left(site, now),
@@ -37,7 +37,7 @@ pub(crate) fn seconds_left(site: &Site, record: &Record, now: Time) -> i64 {
 }
 
 /// The estimate in words, in whole minutes.
-pub(crate) fn text(site: &Site, record: &Record, now: Time) -> String {
+pub(crate) fn text(site: &SiteView, record: &Record, now: Time) -> String {
     let mut rest = Vec::new();
     if record.step <= Step::NewDisks && record.pause && !record.swapped {
         rest.push("the swap".to_owned());
@@ -53,7 +53,7 @@ pub(crate) fn text(site: &Site, record: &Record, now: Time) -> String {
 }
 
 /// The line that `wait` shows during a replacement. A cancellation and a pause have no estimate.
-pub(crate) fn line(site: &Site, now: Time) -> Option<String> {
+pub(crate) fn line(site: &SiteView, now: Time) -> Option<String> {
     let is_running = |it: &Record| !it.is_over(&site.cluster) && it.step != Step::Cancel && !it.is_paused();
     let record = site.cluster.disk_replacement().filter(is_running)?;
     Some(format!("Time left for {}: {}\n", record.member, text(site, &record, now)))
@@ -61,7 +61,7 @@ pub(crate) fn line(site: &Site, now: Time) -> Option<String> {
 
 /// What the member hands over, or else what another member stores. The member's own disk may be gone, or already new. A volume that is a directory on a larger disk shows
 /// the usage of that disk, so the capacity of the role limits it.
-fn used(site: &Site, record: &Record) -> Option<u64> {
+fn used(site: &SiteView, record: &Record) -> Option<u64> {
     let stored = |node: &GarageNode| {
         let disk = node.status.as_ref()?.data_partition.as_ref()?;
         let used = disk.total.as_ref()?.bytes().ok()?.checked_sub(disk.available.as_ref()?.bytes().ok()?)?;

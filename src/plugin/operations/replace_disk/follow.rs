@@ -8,10 +8,11 @@ use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::operations::replace_disk::{Question, Record, Step};
 use holdfast_crds::reports::conditions::{ConditionType, ReplaceDiskReason as Reason};
 use holdfast_crds::reports::status::Time;
+use holdfast_reconciler::act::Action;
 use holdfast_reconciler::operations::replace_disk::backend::claims::kept;
 use holdfast_reconciler::operations::replace_disk::next::{self, Consent};
-use holdfast_reconciler::operations::replace_disk::text::{DETAIL, reason_of};
-use holdfast_reconciler::operations::replace_disk::{Action, Work, case, decide};
+use holdfast_reconciler::operations::replace_disk::text::reason_of;
+use holdfast_reconciler::operations::replace_disk::{case, machine, next_actions};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,8 +21,8 @@ use super::intent;
 use super::question::{self, Input};
 use super::view::View;
 use crate::Failure;
-use crate::cluster::{Cluster, Site};
-use crate::verdict::{self, condition};
+use crate::cluster::{Cluster, SiteView};
+use crate::verdict::{self};
 use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_reconciler::site_requests::notice::Reason as Notice;
 use holdfast_terminal::code;
@@ -42,14 +43,6 @@ pub(crate) async fn expiry(limit: Option<Duration>) {
         Some(limit) => sleep(limit).await,
         None => std::future::pending().await,
     }
-}
-
-/// A Node and its state.
-pub(crate) async fn machine(api: &Cluster, name: Option<&str>) -> Result<(Option<Node>, Machine), Failure> {
-    let Some(name) = name else { return Ok((None, Machine::Unknown)) };
-    let node = api.node(name).await?;
-    let machine = Machine::of(node.as_ref());
-    Ok((node, machine))
 }
 
 /// How one round ends.
@@ -88,7 +81,7 @@ impl<'a> Follower<'a> {
     /// `site` is as it was when the command began.
     pub(crate) fn new(
         api: &'a Cluster,
-        site: &Site,
+        site: &SiteView,
         consent: Consent,
         input: Input,
         keep_waiting: bool,
@@ -135,7 +128,7 @@ impl<'a> Follower<'a> {
     }
 
     /// One round. `record` is the replacement as it is stored or, before the operator has begun it, as it was planned.
-    pub(crate) async fn attend(&mut self, site: &Site, record: Option<&Record>) -> Result<Flow, Failure> {
+    pub(crate) async fn attend(&mut self, site: &SiteView, record: Option<&Record>) -> Result<Flow, Failure> {
         let awaits_swap = record.is_some_and(|it| it.step == Step::NewDisks && it.awaits_swap());
         if let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) {
             return Ok(match stale.message.trim_end_matches('.') {
@@ -170,29 +163,39 @@ impl<'a> Follower<'a> {
         let (node, machine) = machine(self.api, name).await?;
         // H47: the statement is about this outage of the machine, and not about a later one.
         self.consent.node_is_off &= machine == Machine::Down;
-        let Some(reported) = condition(&site.cluster, ConditionType::DiskReplaced) else {
+        let Some(reported) = site.cluster.condition(ConditionType::DiskReplaced) else {
             return Ok(Flow::Unseen);
         };
         let (is, message) = (|reason: Reason| reported.reason == reason.as_str(), &reported.message);
         let asked = Question::ALL
             .into_iter()
             .find(|it| is(reason_of(*it)) && (*it != Question::Swapped || awaits_swap));
+        // An older operator writes no progress, so its whole message is shown.
+        let progress = site.cluster.disk_progress();
         Ok(match record.zip(asked) {
             Some((record, question)) => {
-                let why = message.split(question.stake()).next().unwrap_or_default().trim_end();
+                let why = progress
+                    .and_then(|it| it.question.as_ref())
+                    .filter(|it| it.name == question)
+                    .map_or(message, |it| &it.why);
                 return self.answer(site, record, node.as_ref(), question, why).await;
             }
             None if is(Reason::NeedsPermission) => return Box::pin(self.assist(site, record)).await,
             None if is(Reason::NeedsWork) => self.tell(site, record, message).await,
             None if is(Reason::Refused) || is(Reason::Blocked) => trouble(message),
             None if is(Reason::Replacing) => {
-                self.wait(site, record, message.split_once(DETAIL).map_or("", |(_, what)| what)).await
+                self.wait(
+                    site,
+                    record,
+                    progress.map_or(message, |it| it.waiting_for.as_deref().unwrap_or_default()),
+                )
+                .await
             }
             None => Flow::Unseen,
         })
     }
 
-    async fn wait(&mut self, site: &Site, record: Option<&Record>, what: &str) -> Flow {
+    async fn wait(&mut self, site: &SiteView, record: Option<&Record>, what: &str) -> Flow {
         if let Some(record) = record {
             self.view.progress(site, record, now(), what);
         }
@@ -200,7 +203,7 @@ impl<'a> Follower<'a> {
         Flow::Continue
     }
 
-    pub(crate) async fn tell(&mut self, site: &Site, record: Option<&Record>, what: &str) -> Flow {
+    pub(crate) async fn tell(&mut self, site: &SiteView, record: Option<&Record>, what: &str) -> Flow {
         self.view.say(what);
         self.wait(site, record, "").await
     }
@@ -224,7 +227,7 @@ impl<'a> Follower<'a> {
 
     async fn answer(
         &mut self,
-        site: &Site,
+        site: &SiteView,
         record: &Record,
         node: Option<&Node>,
         question: Question,
@@ -246,30 +249,29 @@ impl<'a> Follower<'a> {
     }
 
     /// H51: performs with the user's credentials what the operator has decided and may not do.
-    async fn assist(&mut self, site: &Site, record: Option<&Record>) -> Result<Flow, Failure> {
-        if let Some(Work::Do(actions)) = Box::pin(decide(self.api, site, now())).await?.work {
-            for action in actions.iter().filter(|action| action.grant().is_some()) {
-                // Whoever set the annotation may not be allowed to taint a Node, so it does not count here.
-                if matches!(action, Action::Taint(_))
-                    && let Err(flow) =
-                        self.confirmed(Question::NodeIsOff, "The member's Node is not Ready.").await
-                {
-                    return Ok(flow);
-                }
-                Box::pin(action.perform(self.api)).await?;
-                if let Action::Taint(node) = action {
-                    self.view.say(&format!(
-                        "Node {} is tainted as out of service.",
-                        node.metadata.name.as_deref().unwrap_or_default()
-                    ));
-                }
+    async fn assist(&mut self, site: &SiteView, record: Option<&Record>) -> Result<Flow, Failure> {
+        let actions = Box::pin(next_actions(self.api, site, now())).await?;
+        for action in actions.iter().filter(|action| action.grant().is_some()) {
+            // Whoever set the annotation may not be allowed to taint a Node, so it does not count here.
+            if matches!(action, Action::Taint(_))
+                && let Err(flow) =
+                    self.confirmed(Question::NodeIsOff, "The member's Node is not Ready.").await
+            {
+                return Ok(flow);
+            }
+            self.api.execute(action).await?;
+            if let Action::Taint(node) = action {
+                self.view.say(&format!(
+                    "Node {} is tainted as out of service.",
+                    node.metadata.name.as_deref().unwrap_or_default()
+                ));
             }
         }
         Ok(self.wait(site, record, "").await)
     }
 
     /// Copies the records of kept volumes to the volumes, where they outlive the GarageCluster.
-    pub(crate) async fn mark(&mut self, site: &Site) {
+    pub(crate) async fn mark(&mut self, site: &SiteView) {
         for (name, record) in kept::listed(site) {
             if !self.marked.insert(name.clone()) {
                 continue;
@@ -281,7 +283,7 @@ impl<'a> Follower<'a> {
                     .await?
                     .filter(|it| kept::record_of(it, site).as_ref() == Some(record));
                 if volume.is_some_and(|it| kept::mark_of(&it, site).as_ref() != Some(record)) {
-                    self.api.patch_volume(name, kept::patch(record)).await?;
+                    self.api.patch_volume(name, record.patch()).await?;
                 }
                 Ok::<_, Failure>(())
             };

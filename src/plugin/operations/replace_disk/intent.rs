@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{Arguments, text};
 use crate::Failure;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::request::{self, Also, Change, Plan};
 use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_reconciler::site_requests::writers;
@@ -42,12 +42,12 @@ fn refuse<T>(what: String) -> Result<T, Failure> {
 }
 
 /// The record of a site.
-pub(crate) fn stored(site: &Site) -> Result<Option<Record>, Failure> {
+pub(crate) fn stored(site: &SiteView) -> Result<Option<Record>, Failure> {
     Record::of(&site.cluster).map_err(|why| Failure::with(code::ACT, why))
 }
 
 /// Whether a word names the member of a record. After a move, its old Node and its GarageNode may name no member.
-fn names(site: &Site, record: &Record, word: &str) -> bool {
+fn names(site: &SiteView, record: &Record, word: &str) -> bool {
     match request::member_named(site, word) {
         // Afterwards, the name of a successor asks for another replacement, but that of its Node does not.
         Ok(member) if Some(&member) == record.successor.as_ref() => {
@@ -75,7 +75,7 @@ fn with_flags(mut request: DiskRequest, arguments: &Arguments) -> DiskRequest {
 
 /// The replacement that an invocation resumes; `None` if it begins a new one. `is_broken`: the member that it names has a fault.
 pub(crate) fn resumed(
-    site: &Site,
+    site: &SiteView,
     arguments: &Arguments,
     is_broken: bool,
     now: Time,
@@ -118,7 +118,7 @@ pub(crate) fn resumed(
 }
 
 /// The change that stores a request. A Git tool would put its own value back, which would cancel the replacement.
-fn requested(site: &Site, request: &DiskRequest) -> Result<Option<Also>, Failure> {
+fn requested(site: &SiteView, request: &DiskRequest) -> Result<Option<Also>, Failure> {
     if site.cluster.disk_request().is_some_and(|stored| stored.as_ref() == Ok(request)) {
         return Ok(None);
     }
@@ -138,7 +138,7 @@ fn requested(site: &Site, request: &DiskRequest) -> Result<Option<Also>, Failure
 }
 
 /// The change of the image. A new operation does not inherit the one that an earlier command was given.
-pub(crate) fn image(site: &Site, flag: Option<&String>, is_new: bool) -> Option<Also> {
+pub(crate) fn image(site: &SiteView, flag: Option<&String>, is_new: bool) -> Option<Also> {
     let is_left = is_new && writers::applied_by(&site.cluster, key::REPLACE_DISK_IMAGE).is_none();
     let differs = flag.map(String::as_str) != site.cluster.annotation(key::REPLACE_DISK_IMAGE);
     (differs && (flag.is_some() || is_left)).then(|| (key::REPLACE_DISK_IMAGE, flag.cloned()))
@@ -154,7 +154,7 @@ pub(crate) fn continued(record: &Record, request: &str) -> Record {
 
 /// For a replacement that is stored. `token` is used if an earlier release began it.
 pub(crate) fn resume(
-    site: &Site,
+    site: &SiteView,
     stored: &Record,
     arguments: &Arguments,
     token: &str,
@@ -209,7 +209,7 @@ pub(crate) fn resume(
 
 /// The request for a new replacement: the one that waits for this member, or else one with this token.
 pub(crate) fn request_of(
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     arguments: &Arguments,
     token: &str,
@@ -232,7 +232,7 @@ pub(crate) fn request_of(
 
 /// For a replacement that has not begun. `machine` is the state of its member's Node.
 pub(crate) fn begin(
-    site: &Site,
+    site: &SiteView,
     request: &DiskRequest,
     machine: Machine,
     arguments: &Arguments,
@@ -263,7 +263,7 @@ pub(crate) fn begin(
 }
 
 /// For `--cancel`.
-pub(crate) fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failure> {
+pub(crate) fn cancel(site: &SiteView, word: &str, now: Time) -> Result<Intent, Failure> {
     let cluster = &site.cluster;
     let manager = writers::applied_by(cluster, key::REPLACE_DISK_REQUEST);
     let open = stored(site)?.filter(|record| !record.is_over(cluster));
@@ -308,7 +308,7 @@ pub(crate) fn cancel(site: &Site, word: &str, now: Time) -> Result<Intent, Failu
 }
 
 /// The write of these changes, as admission would accept it; `None` without any.
-pub(crate) fn write(site: &Site, changes: &[Also]) -> Result<Option<Plan>, Failure> {
+pub(crate) fn write(site: &SiteView, changes: &[Also]) -> Result<Option<Plan>, Failure> {
     let Some(((key, value), rest)) = changes.split_first() else { return Ok(None) };
     let change = Change::one(key, value.clone()).and(rest.iter().cloned());
     Ok(Some(request::plan(site, change, String::new(), String::new())?))

@@ -27,9 +27,9 @@ pub(crate) use self::follow::{Flow, Follower, expiry, now};
 pub(crate) use self::question::Input;
 pub(crate) use self::run::run;
 use crate::cli::Operator;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::operands::OfMember;
-use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
+use crate::verdict::{Verdict, not_requested, not_yet, words};
 
 /// The command line.
 #[derive(Debug, Default, clap::Args)]
@@ -125,9 +125,9 @@ pub(crate) fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>,
 }
 
 /// `wait --for replace-disk`. The result of an earlier request does not answer a new one.
-pub(crate) fn verdict(site: &Site) -> Verdict {
+pub(crate) fn verdict(site: &SiteView) -> Verdict {
     let cluster = &site.cluster;
-    let reported = condition(cluster, ConditionType::DiskReplaced);
+    let reported = cluster.condition(ConditionType::DiskReplaced);
     let has = |reason: Reason| reported.filter(|it| it.reason == reason.as_str());
     let record = cluster.disk_replacement();
     let is_open =

@@ -7,18 +7,19 @@ use holdfast_crds::text::manifest::to_yaml;
 use holdfast_reconciler::operations::replace_disk::backend::{self, Preview};
 use holdfast_reconciler::operations::replace_disk::case::{self, Fault};
 use holdfast_reconciler::operations::replace_disk::next::{self, Consent, Next};
-use holdfast_reconciler::operations::replace_disk::requests;
 use holdfast_reconciler::operations::replace_disk::trial::{self, Trial, Tried};
+use holdfast_reconciler::operations::replace_disk::{machine, requests};
+use holdfast_reconciler::site_requests::notice::{self, Notice};
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::follow::{Flow, Follower, PATIENCE, POLL, expiry, machine, now};
+use super::follow::{Flow, Follower, PATIENCE, POLL, expiry, now};
 use super::intent::{self, Intent};
 use super::question::{self, Input};
 use super::view::View;
 use super::{Arguments, text};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, SiteView};
 use crate::freshness::Checker;
 use crate::request;
 use crate::{Failure, helper_pod, print};
@@ -36,6 +37,9 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
     let token = format!("kubectl-{}", jiff::Timestamp::now().as_millisecond());
     let (mut run, begun) = (Run { api, arguments, checker, cluster, token }, Instant::now());
     let planned = Box::pin(run.plan()).await?;
+    for notice in planned.site.notices.iter().filter(|it| it.reason == notice::Reason::OlderOperator) {
+        eprintln!("warning: {}", notice.message);
+    }
     let needs_trial =
         planned.intent.record.is_untouched() && (planned.intent.is_new || arguments.image.is_some());
     Box::pin(run.show(&planned, needs_trial)).await?;
@@ -111,7 +115,7 @@ struct Run<'a> {
 
 /// An intent, and what it was derived from.
 struct Planned {
-    site: Site,
+    site: SiteView,
     intent: Intent,
     /// The state of the member's Node, and the value that confirms that it is off.
     machine: Machine,
@@ -132,7 +136,7 @@ impl Planned {
     }
 
     /// The site with the image that this invocation names.
-    fn with_image(&self) -> Site {
+    fn with_image(&self) -> SiteView {
         let mut site = self.site.clone();
         for (key, value) in self.intent.changes.iter().filter(|(key, _)| *key == key::REPLACE_DISK_IMAGE) {
             site.cluster.annotations_mut().remove(*key);
@@ -144,7 +148,7 @@ impl Planned {
 
 impl Run<'_> {
     /// A site whose status is current. The operator may have run on the Node that has just died.
-    async fn current_site(&mut self) -> Result<Site, Failure> {
+    async fn current_site(&mut self) -> Result<SiteView, Failure> {
         let (begun, mut view) = (Instant::now(), View::default());
         loop {
             let site = Box::pin(self.checker.site(&self.cluster)).await?;
@@ -266,8 +270,8 @@ impl Run<'_> {
                 Box::pin(Trial::read(self.api, &site, &planned.intent.record, planned.machine)).await?;
             match Box::pin(trial.run_image(now())).await {
                 Ok(Tried::Pending(Next::Do(actions))) => {
-                    for action in &actions {
-                        Box::pin(action.perform(self.api)).await?;
+                    for action in actions {
+                        self.api.execute(&action).await?;
                     }
                 }
                 Ok(Tried::Pending(Next::Attention(why))) => break Err(Failure::with(code::ACT, why)),
@@ -298,7 +302,7 @@ impl Run<'_> {
                 .await?
                 .retain(&record.swap())
             {
-                Box::pin(action.perform(self.api)).await?;
+                self.api.execute(&action).await?;
             }
         }
         Ok(())
@@ -381,10 +385,7 @@ impl Run<'_> {
             *seen = Followed { record, is_begun: true };
         }
         let record = &seen.record;
-        if !is_over
-            || site.notices.iter().any(holdfast_reconciler::site_requests::notice::Notice::is_stale)
-                && !is_cancelled
-        {
+        if !is_over || site.notices.iter().any(Notice::is_stale) && !is_cancelled {
             return Box::pin(follower.attend(&site, Some(record))).await;
         }
         follower.mark(&site).await;

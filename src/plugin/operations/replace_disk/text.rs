@@ -14,7 +14,7 @@ use holdfast_reconciler::operations::replace_disk::text::{subject, title};
 
 use super::estimate;
 use crate::backend::claims::kept;
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_terminal::style::{Style, span};
 
@@ -51,7 +51,7 @@ pub(crate) fn case(record: &Record, fault: Option<Fault>) -> String {
 }
 
 /// The plan that is shown before the question. `old` are the disks that are replaced.
-pub(crate) fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time) -> String {
+pub(crate) fn plan(site: &SiteView, record: &Record, case: &str, old: &[String], now: Time) -> String {
     let node = record.node.as_ref().map_or_default(|node| format!(" (Node {node})"));
     let mut text = format!("{}: replace {}{node}\n{case}\n\n", site.name(), subject(record));
     for (index, step) in record.steps().into_iter().enumerate() {
@@ -77,7 +77,7 @@ pub(crate) fn plan(site: &Site, record: &Record, case: &str, old: &[String], now
 }
 
 /// W9: when the other copies were last read, while the old disks still work.
-pub(crate) fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> String {
+pub(crate) fn content(site: &SiteView, record: &Record, is_requested: bool, now: Time) -> String {
     if record.successor.is_some() {
         let text = "Before the member is stopped, each remaining member reads every block with a scrub. The estimate does not include that.\n";
         return if is_requested { text.to_owned() } else { String::new() };
@@ -96,7 +96,7 @@ pub(crate) fn content(site: &Site, record: &Record, is_requested: bool, now: Tim
 }
 
 /// The steps as a list, for a terminal.
-pub(crate) fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
+pub(crate) fn steps(site: &SiteView, record: &Record, style: Style, now: Time) -> String {
     let mut text = style.heading(&format!("{}: replacing {}", site.name(), subject(record))) + "\n";
     for step in record.steps() {
         let title = title(record, step);
@@ -114,7 +114,7 @@ pub(crate) fn steps(site: &Site, record: &Record, style: Style, now: Time) -> St
 }
 
 /// The result, with what may be deleted. `machine` is the Node that had the old disks.
-pub(crate) fn result(site: &Site, record: &Record, machine: Machine) -> String {
+pub(crate) fn result(site: &SiteView, record: &Record, machine: Machine) -> String {
     let is_proven = kept::valid_proof(site).is_some();
     let mut text = format!("{}: replaced {}", site.name(), subject(record));
     text +=
@@ -168,7 +168,7 @@ pub(crate) fn result(site: &Site, record: &Record, machine: Machine) -> String {
 }
 
 /// How to find the claims of a member that has left its place.
-fn kept_claims(site: &Site, member: &str) -> String {
+fn kept_claims(site: &SiteView, member: &str) -> String {
     format!(
         "The claims of {member} are kept: kubectl get pvc -n {} -l {}={member}",
         site.namespace(),
@@ -184,7 +184,7 @@ fn how_to_untaint(record: &Record, machine: Machine) -> String {
 }
 
 /// The result of a cancellation.
-pub(crate) fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
+pub(crate) fn cancelled(site: &SiteView, record: &Record, machine: Machine) -> String {
     let volumes = match &record.successor {
         Some(successor) => format!(" {}", kept_claims(site, &successor.to_string())),
         None if record.swap().is_tied_to_node() => String::new(),

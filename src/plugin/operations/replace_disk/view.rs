@@ -4,7 +4,7 @@
 use holdfast_crds::reports::status::Time;
 
 use super::{estimate, text};
-use crate::cluster::Site;
+use crate::cluster::SiteView;
 use crate::refill::Refill;
 use crate::report::report;
 use holdfast_crds::operations::replace_disk::{Record, Step};
@@ -70,7 +70,7 @@ pub(crate) struct View {
 
 impl View {
     /// Takes the record as it was read. A log gets a line for each step, also for one that began and ended between two reads.
-    pub(crate) fn observe(&mut self, site: &Site, record: &Record, now: Time) {
+    pub(crate) fn observe(&mut self, site: &SiteView, record: &Record, now: Time) {
         let last = self.reminders.as_ref().map(|it| it.step);
         if last != Some(record.step) {
             self.reminders = Some(Reminders::new(record.step, now));
@@ -101,7 +101,7 @@ impl View {
     }
 
     /// Shows what is being waited for.
-    pub(crate) fn progress(&mut self, site: &Site, record: &Record, now: Time, message: &str) {
+    pub(crate) fn progress(&mut self, site: &SiteView, record: &Record, now: Time, message: &str) {
         self.end_prompt();
         if !message.is_empty() {
             self.said.clear();

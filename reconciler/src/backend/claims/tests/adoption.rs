@@ -131,7 +131,10 @@ fn no_status_of_the_full_operator_is_left_as_if_it_were_current() {
             assert_ne!(condition["message"], "written by the previous operator", "{condition}");
         }
     }
-    assert!(adoption::UNMAINTAINED.iter().all(|field| status[field].is_null()), "{status}");
+    assert!(
+        ["buildInfo", "layoutHistory", "storageStats"].iter().all(|field| status[field].is_null()),
+        "{status}"
+    );
     let node = &world.get(Kind::GarageNode, NODE).unwrap()["status"];
     assert_eq!(node["conditions"][0]["message"], "connected and in the layout");
 }

@@ -72,8 +72,8 @@ fn hand_written_nodes_get_workloads_and_roles_and_no_group_is_generated() {
 fn the_scale_status_counts_only_the_pods_of_the_default_group() {
     let scale = |world: &World| {
         let fields = world.plan().status.unwrap().fields;
-        let selector = fields["scaleSelector"].as_str().unwrap().replace("garage.rajsingh.info/", "");
-        (fields["scaleReplicas"].as_u64().unwrap(), selector)
+        let selector = fields.scale_selector.unwrap().replace("garage.rajsingh.info/", "");
+        (fields.scale_replicas.unwrap(), selector)
     };
     let group = "cluster=site-a,storage-group=default,tier=storage";
     let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);

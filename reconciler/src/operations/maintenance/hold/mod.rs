@@ -27,7 +27,7 @@ mod unverified;
 
 pub(crate) use inputs::MemberPod;
 pub(crate) use inputs::{Annotation, HoldFacts};
-pub(crate) use off::HOW_TO_RELEASE;
+
 use off::{confirm_end, holding};
 pub(crate) use others::Others;
 pub(crate) use restore::in_service;

@@ -105,9 +105,6 @@ pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Con
     }
 }
 
-/// The advice of `SafeToService`, which does not apply while the member has no disks.
-pub(crate) const HOW_TO_RELEASE: &str = ". Remove the annotation to bring the member back";
-
 fn safe(facts: &HoldFacts) -> Condition {
     let except = facts.shared_with.as_ref().map_or_else(String::new, |other| {
         format!("do not power off the machine or wipe a disk that it shares with {other}, which runs there too. Otherwise, ")
@@ -115,7 +112,7 @@ fn safe(facts: &HoldFacts) -> Condition {
     Condition::yes(
         Reason::SafeToService,
         format!(
-            "{except}you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it{HOW_TO_RELEASE}",
+            "{except}you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it",
             facts.member,
             facts.words().stopped
         ),

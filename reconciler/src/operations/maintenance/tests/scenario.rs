@@ -45,6 +45,16 @@ fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do(
     }
 }
 
+#[rstest]
+fn with_nonsense_in_every_message_a_proof_a_hold_and_a_refill_take_the_same_actions(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    let mut world = MaintainedSite::unproven(backend);
+    world.kube.checks_messages = true;
+    world.turn_to(ServicePhase::Completed);
+    world.prove();
+}
+
 /// Each reconcile that reports `SafeToService` is also compared with the model, as in every test of this site.
 #[rstest]
 fn no_block_is_lost_from_the_proof_to_the_refill_although_the_held_member_had_the_only_copy(

@@ -249,7 +249,7 @@ impl MaintainedSite {
                 self.goal = Goal::Named;
             }
             Goal::Safe if hold == "WaitingForProof" && self.kube.proof_interval().is_none() => {
-                self.kube.request_proof()
+                self.kube.request_proof();
             }
             Goal::Named if hold == "DifferentIdentity" => self.goal = Goal::Replaced,
             Goal::Named if pools == "WaitingForReplacement" && wanted.contains(&self.member(SERVICED)) => {

@@ -13,12 +13,13 @@ use serde_json::{Value, json};
 
 use self::claims::Member;
 use self::disk::aside;
+use super::check;
 use super::helper_pod::Helper;
 use super::next::Next;
-use super::{Action, check};
+use crate::act::Action;
 use crate::site_requests::api::Permission;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Api, Error, Site};
+use crate::site_requests::{Api, Error, SiteView};
 
 /// The state of a member's disks.
 #[derive(Debug, Clone)]
@@ -105,13 +106,13 @@ pub fn permissions(swap: &Swap<'_>) -> Vec<Permission> {
 }
 
 /// The image of the Pods that work on the disks; empty for the default.
-pub(crate) fn image<'a>(site: &'a Site, record: &'a Record) -> &'a str {
+pub(crate) fn image<'a>(site: &'a SiteView, record: &'a Record) -> &'a str {
     site.cluster.annotation(REPLACE_DISK_IMAGE).map_or(&record.image, str::trim)
 }
 
 impl Objects {
     /// Reads those of the member of a replacement.
-    pub async fn read(api: &Api, site: &Site, record: &Record) -> Result<Self, Error> {
+    pub async fn read(api: &Api, site: &SiteView, record: &Record) -> Result<Self, Error> {
         Ok(match &record.member {
             MemberName::Pool { .. } => Self::Pool(Box::new(
                 Box::pin(disk::helper(api, site, &record.member, image(site, record))).await?,
@@ -129,7 +130,7 @@ impl Objects {
     /// Names the old disks, and refuses a selection that the member does not have. The warnings are about `volumes`.
     pub fn preview(
         &self,
-        site: &Site,
+        site: &SiteView,
         swap: &Swap<'_>,
         volumes: &[PersistentVolume],
     ) -> Result<Preview, Error> {
@@ -150,7 +151,7 @@ impl Objects {
     /// The state of the disks. `machine` is the Node that had the old ones.
     pub(crate) fn disks(
         &self,
-        site: &Site,
+        site: &SiteView,
         record: &Record,
         machine: Machine,
         now: Time,
@@ -171,7 +172,7 @@ impl Objects {
     /// H46: the spec of the Pod that checks that the new disks are empty and prepares them, or that moves metadata (U10).
     pub(crate) fn task(
         &self,
-        site: &Site,
+        site: &SiteView,
         record: &Record,
         machine: Machine,
     ) -> Result<Option<Value>, Error> {
@@ -198,7 +199,7 @@ impl Objects {
     pub(crate) async fn lack_of_volumes(
         &self,
         api: &Api,
-        site: &Site,
+        site: &SiteView,
         record: &Record,
         machine: Machine,
     ) -> Result<Option<String>, Error> {

@@ -4,14 +4,14 @@ use holdfast_crds::ids::MemberName;
 use holdfast_crds::reports::conditions::{ConditionType, OutOfServiceReason as Reason};
 use holdfast_crds::resources::node::GarageNode;
 
-use crate::site_requests::verdict::{condition, words};
-use crate::site_requests::{Error, Site, notice};
+use crate::site_requests::verdict::words;
+use crate::site_requests::{Error, SiteView, notice};
 
 /// The reasons that a stopped member's hold reports only while the others answer, keep their quorum, and need nothing from it.
 const ALLOWING: [Reason; 3] = [Reason::SafeToService, Reason::Stopped, Reason::NotProven];
 
 /// Checks what the hold says about the other members. The caller checks that this member's process has ended.
-pub fn hold_allows(site: &Site, member: &MemberName) -> Result<(), Error> {
+pub fn hold_allows(site: &SiteView, member: &MemberName) -> Result<(), Error> {
     let is_unconfirmed = site.has_hold_reason(Reason::TerminationUnconfirmed);
     // With that reason, the hold does not report on the other members.
     let down = site.members().filter(|it| it.status.as_ref().is_some_and(|it| it.in_layout && !it.connected));
@@ -22,7 +22,7 @@ pub fn hold_allows(site: &Site, member: &MemberName) -> Result<(), Error> {
     } else if site.has_hold_reason(Reason::QuorumLost) {
         "another member is down or does not answer".to_owned()
     } else if !is_unconfirmed && !ALLOWING.into_iter().any(|reason| site.has_hold_reason(reason)) {
-        let reported = condition(&site.cluster, ConditionType::NodeLocalOutOfService);
+        let reported = site.cluster.condition(ConditionType::NodeLocalOutOfService);
         format!("its hold reports {}", reported.map_or_else(|| "nothing".to_owned(), words))
     } else if let Some(notice) = site.notices.iter().find(contradicts) {
         format!("its hold may be out of date: {}", notice.message)

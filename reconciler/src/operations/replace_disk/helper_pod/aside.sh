@@ -3,7 +3,7 @@
 # Arguments: `aside` or `back`, the metadata directory, the member's identity, and the name of the subdirectory.
 set -eu
 action=$1 meta=$2 identity=$3 aside=$2/$4
-refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit 1; }
+refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit "${refused:-1}"; }
 has_identity() { [ -e "$1" ] && [ "$(od -An -v -t x1 "$1" | tr -d ' \n')" = "$identity" ]; }
 
 # The key leaves first and returns last, so the old identity never starts without its database.

@@ -7,7 +7,7 @@ export LC_ALL=C
 meta=$1 snapshots=$2 engine=$3 wanted=$4 oldest=$5 start_by=$6 action=$7 result=$8
 database=$meta/db.$engine staging=$meta/restoring aside=$meta/damaged-incomplete
 say() { printf '%s\n' "$1" | tee -a "$result"; }
-refuse() { say "Nothing was changed. $1"; exit 1; }
+refuse() { say "Nothing was changed. $1"; exit "${refused:-1}"; }
 digits() { printf %s "$1" | tr -cd 0-9; }
 # The bytes of a file at an offset, as decimal numbers of a width.
 numbers() { od -An -v -t "u$2" -j "$3" -N "$4" "$1" 2>/dev/null; }

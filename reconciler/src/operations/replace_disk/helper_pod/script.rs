@@ -2,7 +2,7 @@
 
 use holdfast_crds::text::shell::quote;
 
-use crate::operations::replace_disk::helper_pod::task::{Aside, Restore, Step, Task};
+use crate::operations::replace_disk::helper_pod::task::{Aside, REFUSED, Restore, Step, Task};
 
 const STEPS: &str = include_str!("steps.sh");
 const ASIDE: &str = include_str!("aside.sh");
@@ -15,7 +15,11 @@ fn without_comments(script: &str) -> String {
 /// The command that runs a task. A restore also writes what it prints to the file `result`.
 pub fn command(task: &Task, result: &str) -> Vec<String> {
     let with = |script: String, arguments: &[&str]| {
-        ["sh", "-c", &script].into_iter().chain(arguments.iter().copied()).map(str::to_owned).collect()
+        ["sh", "-c", &format!("refused={REFUSED}\n{script}")]
+            .into_iter()
+            .chain(arguments.iter().copied())
+            .map(str::to_owned)
+            .collect()
     };
     let aside = |action, Aside { metadata, identity, directory }: &Aside| {
         with(without_comments(ASIDE), &["sh", action, metadata, &identity.to_string(), directory])

@@ -1,8 +1,9 @@
 //! How far a Pod has come with its task. Its container decides, because an injected sidecar can keep the Pod running.
 
+use holdfast_crds::stored;
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 
-use crate::operations::replace_disk::helper_pod::task::REFUSAL;
+use crate::operations::replace_disk::helper_pod::task::REFUSED;
 
 /// The reasons for which a container waits during an ordinary start.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
@@ -47,9 +48,9 @@ impl State {
             state.waiting.and_then(|it| it.reason).filter(|reason| !STARTING.contains(&reason.as_str()));
         match state.terminated {
             Some(end) if end.exit_code == 0 => Self::Passed,
-            Some(_) => why
-                .split_once(REFUSAL)
-                .map_or_else(|| Self::Failed(why.clone()), |(_, why)| Self::Refused(why.to_owned())),
+            Some(_) if let Some(why) = stored::refusal(&why) => Self::Refused(why.to_owned()),
+            Some(end) if end.exit_code == i32::from(REFUSED) => Self::Refused(why),
+            Some(_) => Self::Failed(why),
             None if status.phase.as_deref() == Some("Failed") => Self::Failed(why),
             None if obstacle.as_ref().is_some_and(|reason| reason.contains("Image")) => Self::NoImage(why),
             None if obstacle.is_some() => Self::NotStarted(why),

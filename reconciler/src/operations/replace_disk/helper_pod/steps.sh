@@ -2,7 +2,7 @@
 # The steps of `kubectl holdfast disk`. script.rs drops the comments, sets $node to the path at which the Node's root directory is
 # visible (empty on the Node itself), and appends the calls. Needs only what busybox has.
 set -eu
-refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit 1; }
+refuse() { printf 'Nothing was changed. %s\n' "$1" >&2; exit "${refused:-1}"; }
 # A field of the mount that contains a directory: 1 is its ID, 3 its device. Unlike st_dev, the device is the same for all
 # subvolumes of one btrfs.
 mount_of() {

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The subcommand of the operator that runs a task. Its argument is the task as JSON.
 pub const COMMAND: &str = "disk-task";
-/// How the message of a task begins if one of its checks has failed.
-pub const REFUSAL: &str = "Nothing was changed. ";
+/// The exit code of a task that has changed nothing, because one of its checks has failed. A script in a Pod has it in `$refused`.
+pub const REFUSED: u8 = 3;
 
 /// The work of one Pod. Paths are those in its container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

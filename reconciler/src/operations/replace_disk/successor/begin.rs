@@ -9,14 +9,14 @@ use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::node::GarageNode;
 
 use crate::operations::replace_disk::case::{self, Fault};
-use crate::site_requests::{Error, Site};
+use crate::site_requests::{Error, SiteView};
 
 /// The token of the request that the annotation `cycle` stands for.
 const CYCLE_TOKEN: &str = "cycle";
 
 /// A1: the record of a replacement with a successor; `None` if the member is to be held instead.
 pub(in crate::operations::replace_disk) fn plan(
-    site: &Site,
+    site: &SiteView,
     request: &DiskRequest,
     record: &Record,
     fault: Option<Fault>,
@@ -72,7 +72,7 @@ pub(in crate::operations::replace_disk) fn plan(
 }
 
 /// A3: the request that the annotation `cycle` of a GarageNode stands for.
-pub(in crate::operations::replace_disk) fn cycle_request(site: &Site) -> Option<DiskRequest> {
+pub(in crate::operations::replace_disk) fn cycle_request(site: &SiteView) -> Option<DiskRequest> {
     let node = site.members().find(|node| successor::is_cycle_requested(node))?;
     let mut request = DiskRequest::new(node.member()?, node.node_id()?, CYCLE_TOKEN.to_owned());
     request.add_first = true;
@@ -80,14 +80,14 @@ pub(in crate::operations::replace_disk) fn cycle_request(site: &Site) -> Option<
 }
 
 /// Whether the annotation `cycle` began this replacement, and was removed since.
-pub(in crate::operations::replace_disk) fn is_cycle_withdrawn(site: &Site, record: &Record) -> bool {
+pub(in crate::operations::replace_disk) fn is_cycle_withdrawn(site: &SiteView, record: &Record) -> bool {
     record.origin == Some(Origin::Cycle)
         && site.record_of(&record.member).is_some_and(|node| !successor::has_cycle_annotation(node))
 }
 
 /// A9: the record for two members that share a place without one. Whichever has the partitions stays. The error says what is awaited.
 pub(in crate::operations::replace_disk) fn recovered(
-    site: &Site,
+    site: &SiteView,
     now: Time,
 ) -> Option<Result<Record, String>> {
     let (first, second) = site.cluster.shared_place()?;

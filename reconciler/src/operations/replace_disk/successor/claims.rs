@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde_json::json;
 
+use crate::act::Action;
 use crate::backend::separation::NEEDS_A_NODE;
 use crate::controller_runtime::admission::Freed;
 use crate::observe::KubernetesView;
@@ -19,15 +20,15 @@ use crate::operations::replace_disk::backend::claims::helper::{self, Nodes};
 use crate::operations::replace_disk::backend::claims::supply::Supply;
 use crate::operations::replace_disk::backend::claims::{Member, fresh, plan};
 use crate::operations::replace_disk::backend::{Disks, image};
+use crate::operations::replace_disk::check;
 use crate::operations::replace_disk::next::Next;
-use crate::operations::replace_disk::{Action, check};
 use crate::site::members::scheduling::Rules;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Api, Error, Site};
+use crate::site_requests::{Api, Error, SiteView};
 
 /// The scheduling rules of a successor, and the Nodes that they are evaluated on.
 struct Placement<'a> {
-    site: &'a Site,
+    site: &'a SiteView,
     record: &'a Record,
     successor: &'a Member,
     rules: Rules,
@@ -37,7 +38,7 @@ struct Placement<'a> {
 impl<'a> Placement<'a> {
     async fn read(
         api: &Api,
-        site: &'a Site,
+        site: &'a SiteView,
         record: &'a Record,
         successor: &'a Member,
     ) -> Result<Self, Error> {
@@ -138,7 +139,7 @@ fn delete_unbound<'c>(claims: impl Iterator<Item = &'c PersistentVolumeClaim>) -
 /// Refuses, before anything is created, a successor that could not start.
 pub(in crate::operations::replace_disk) async fn check_plan(
     api: &Api,
-    site: &Site,
+    site: &SiteView,
     record: &Record,
     member: &Member,
     name: &MemberName,
@@ -193,7 +194,7 @@ pub(in crate::operations::replace_disk) async fn check_plan(
 /// The state of the successor's claims, in the steps that work on them.
 pub(in crate::operations::replace_disk) async fn read(
     api: &Api,
-    site: &Site,
+    site: &SiteView,
     record: &Record,
     name: &MemberName,
 ) -> Result<Disks, Error> {

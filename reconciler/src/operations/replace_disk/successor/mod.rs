@@ -14,17 +14,18 @@ use holdfast_crds::text::list;
 use holdfast_crds::text::units::count;
 
 use super::helper_pod::{State as Check, state};
-use super::next::{Facts, Next, RESCHEDULE_SECONDS, age, remove};
-use super::{Action, case, check, requests};
+use super::next::{Next, RESCHEDULE_SECONDS, StepInputs, age, remove};
+use super::{case, check, requests};
+use crate::act::Action;
 use crate::site::resources::clients::is_sent_to;
-use crate::site_requests::verdict::{self, Verdict, condition};
+use crate::site_requests::verdict::{self, Verdict};
 
 /// The most objects that a condition names.
 pub(crate) const NAMED_OBJECTS: usize = 10;
 
 /// The next action. Pure.
-pub(super) fn next(facts: &Facts, successor: &MemberName) -> Next {
-    let Facts { site, record, .. } = facts;
+pub(super) fn next(facts: &StepInputs, successor: &MemberName) -> Next {
+    let StepInputs { site, record, .. } = facts;
     let is_shared = site.cluster.partner_of(&record.member).is_some();
     let is_stopped = site.cluster.excluded_members().contains(&record.member);
     let advance = |step| Next::Write(requests::store(Some(&facts.at(step))));
@@ -64,8 +65,8 @@ pub(super) fn next(facts: &Facts, successor: &MemberName) -> Next {
 }
 
 /// A4: the successor starts only on volumes that a Pod has found empty. `None` once it has.
-fn new_claims(facts: &Facts, successor: &MemberName) -> Option<Next> {
-    let Facts { site, record, disks, pod, now, .. } = facts;
+fn new_claims(facts: &StepInputs, successor: &MemberName) -> Option<Next> {
+    let StepInputs { site, record, disks, pod, now, .. } = facts;
     let check = check::state(pod.as_ref(), disks.pod.as_ref());
     let is_overdue = |pod| matches!(check, Check::Unscheduled(_)) && age(pod, *now) > RESCHEDULE_SECONDS;
     if let Some(pod) =
@@ -114,12 +115,12 @@ fn new_claims(facts: &Facts, successor: &MemberName) -> Option<Next> {
 }
 
 /// What the condition of another step says.
-fn follow(facts: &Facts, kind: ConditionType) -> Next {
-    match verdict::not_yet(&facts.site, condition(&facts.site.cluster, kind)) {
+fn follow(facts: &StepInputs, kind: ConditionType) -> Next {
+    match verdict::not_yet(&facts.site, facts.site.cluster.condition(kind)) {
         Verdict::Waiting(what) | Verdict::Reached(what) => Next::Wait(what),
         Verdict::Act(_) | Verdict::Expected(_) | Verdict::Nothing(_) => {
             // The advice for a single removal would be to withdraw it.
-            let message = condition(&facts.site.cluster, kind).map_or("", |it| &it.message);
+            let message = facts.site.cluster.condition(kind).map_or("", |it| &it.message);
             let way_back = if facts.record.step < Step::Retire {
                 format!(". To turn back, run `{} --cancel`", facts.command())
             } else {
@@ -130,7 +131,7 @@ fn follow(facts: &Facts, kind: ConditionType) -> Next {
     }
 }
 
-fn removal(facts: &Facts) -> Next {
+fn removal(facts: &StepInputs) -> Next {
     let cluster = &facts.site.cluster;
     let is_its = cluster.removal().is_some_and(|it| {
         !matches!(it.phase, RemovalPhase::Removed | RemovalPhase::Withdrawn)
@@ -144,13 +145,13 @@ fn removal(facts: &Facts) -> Next {
 }
 
 /// A10: the proof cannot complete while a block is missing, so the member that may have it keeps running.
-fn undelivered(facts: &Facts) -> Option<Next> {
+fn undelivered(facts: &StepInputs) -> Option<Next> {
     let site = &facts.site;
     let nodes = site.cluster.status.iter().filter_map(|it| it.redundancy.as_ref()).flat_map(|it| &it.nodes);
     let blocks = nodes.filter_map(|node| node.block_errors).max().filter(|blocks| *blocks > 0)?;
     let (leaving, arguments) = (site.cluster.leaving_member()?, site.arguments());
     // The blocks of a member that is down, or that is still handing over, may yet arrive.
-    let reason = condition(&site.cluster, ConditionType::MemberRemoved).map(|it| it.reason.as_str());
+    let reason = site.cluster.reason(ConditionType::MemberRemoved);
     let has_ended = match site.cluster.removal()?.phase {
         RemovalPhase::Moving => reason == Some(RemovalReason::Stalled.as_str()),
         phase => phase == RemovalPhase::Verifying,

@@ -1,6 +1,9 @@
 //! Beginning, resuming and cancelling.
 
 use super::*;
+use crate::operations::replace_disk::backend::claims::kept::valid_proof;
+use crate::operations::replace_disk::case::Fault;
+use crate::site_requests::notice::{self, Notice};
 
 #[test]
 fn each_case_has_its_first_step() {
@@ -11,13 +14,7 @@ fn each_case_has_its_first_step() {
             ("works", world(), "", Step::Verify, false),
             ("works, but the user knows better", world(), "--unverified", Step::Hold, true),
             ("down", world().with_down(1), "", Step::Hold, true),
-            (
-                "fails",
-                world().with_condition("NodeLocalPoolsReady", "False", "MemberFails"),
-                "",
-                Step::Hold,
-                true,
-            ),
+            ("fails", world().with_failing(&[name]), "", Step::Hold, true),
             ("Node down", world().with_machine(Machine::Down), "", Step::Hold, true),
             ("Node deleted", world().with_machine(Machine::Deleted), "", when_deleted, true),
             ("disk not mounted", world().with_other_identity(), "", Step::Hold, true),
@@ -68,12 +65,12 @@ fn nothing_begins_beside_another_member_that_is_down_or_on_a_site_that_needs_eve
 
 #[test]
 fn an_old_volume_that_may_have_the_only_copy_is_no_success_without_its_replacement_record() {
-    use crate::operations::replace_disk::backend::claims::kept;
     use crate::site_requests::Inventory;
 
     let volume = |member: &str, one_copy: bool| {
         let record = json!({"site": "objects/site-a", "member": member, "claim": "data-n2-0", "claimUid": "c-1", "replacedAt": at(1), "oneCopy": one_copy});
-        let mut volume = kept::patch(&from_value(record).unwrap());
+        let mut volume =
+            holdfast_crds::operations::replace_disk::KeptRecord::patch(&from_value(record).unwrap());
         volume["spec"]["claimRef"] = json!({"uid": "c-1"});
         volume["status"] = json!({"phase": "Released"});
         Ok(Inventory { volumes: vec![from_value(volume).unwrap()], ..Inventory::EMPTY })
@@ -168,4 +165,34 @@ fn a_member_that_may_have_the_only_copy_is_not_stopped_without_the_confirmation(
     assert!(plan(World::new(POOL), "").unwrap_err().what.contains("consistencyMode to consistent"));
     assert!(plan(World::new(POOL), "--unverified").unwrap().one_copy);
     assert!(plan(World::new(POOL).with_down(1), "").unwrap().one_copy);
+}
+
+#[test]
+fn a_second_failing_member_keeps_the_first_in_service() {
+    for (name, other) in [(CLAIMS, "n3"), (POOL, "fast/kn-3")] {
+        let refusal = World::new(name).with_failing(&[name, other]).plan("--unverified").unwrap_err();
+        assert!(refusal.what.contains(&format!("another member, {other}, is down")), "{refusal}");
+    }
+}
+
+#[test]
+fn a_failure_that_an_older_operator_reports_is_attributed_to_no_member() {
+    let world = World::new(POOL).with_condition("NodeLocalPoolsReady", "False", "MemberFails");
+    let refusal = world.plan("").unwrap_err();
+    assert!(refusal.what.contains("older than this plugin"), "{refusal}");
+    // After a rollback, the details may be left while the member has recovered.
+    for (status, reason) in [("True", "Converged"), ("False", "WaitingForMembers")] {
+        let recovered =
+            World::new(POOL).with_failing(&[POOL]).with_condition("NodeLocalPoolsReady", status, reason);
+        assert_eq!(Fault::of(&recovered.site(), &recovered.member(), Machine::Ready), None, "{reason}");
+    }
+}
+
+#[test]
+fn the_proof_of_an_older_operator_counts() {
+    for (reason, counts) in [(notice::Reason::OlderOperator, true), (notice::Reason::NodeDown, false)] {
+        let mut site = World::new(POOL).verified(1).site();
+        site.notices.push(Notice::new(reason, ""));
+        assert_eq!(valid_proof(&site).is_some(), counts, "{reason:?}");
+    }
 }

@@ -4,15 +4,16 @@ use holdfast_crds::operations::replace_disk::Question;
 use holdfast_crds::reports::conditions::OutOfServiceReason;
 
 use super::*;
-use crate::operations::replace_disk::Action;
+use crate::act::Action;
 use crate::operations::replace_disk::backend::Disks;
-use crate::operations::replace_disk::next::{Facts, Next, next};
+use crate::operations::replace_disk::helper_pod::task::REFUSED;
+use crate::operations::replace_disk::next::{Next, StepInputs, next};
 
 pub(super) const NONE: Consent = Consent { unverified: false, node_is_off: false, swapped: false };
 const ALL: Consent = Consent { unverified: true, node_is_off: true, swapped: true };
 
 impl World {
-    pub(super) fn facts(&self) -> Facts {
+    pub(super) fn facts(&self) -> StepInputs {
         let disks = Disks {
             stopped: Ok(()),
             rearrange: Ok(None),
@@ -20,7 +21,7 @@ impl World {
             ..Disks::default()
         };
         let node = from_value(json!({"metadata": {"name": "kn-2"}})).ok();
-        Facts {
+        StepInputs {
             site: self.site(),
             record: self.record(),
             node,
@@ -223,18 +224,20 @@ fn a_node_is_tainted_only_after_its_own_confirmation() {
 #[test]
 fn the_member_is_released_only_after_the_check() {
     let world = World::new(CLAIMS).replacing("", Step::NewDisks).held("SafeToService");
-    let with = |state: Value| next(&Facts { pod: Some(check(&state)), ..world.facts() }, ALL).unwrap();
+    let with = |state: Value| next(&StepInputs { pod: Some(check(&state)), ..world.facts() }, ALL).unwrap();
     assert!(matches!(world.next(ALL), Next::Do(actions) if matches!(actions[..], [Action::CreatePod(_)])));
     assert!(matches!(with(json!({"running": {}})), Next::Wait(_)));
     for reason in ["ImagePullBackOff", "CreateContainerConfigError"] {
         assert!(matches!(with(json!({"waiting": {"reason": reason}})), Next::Attention(_)), "{reason}");
     }
     assert!(matches!(with(json!({"waiting": {"reason": "ContainerCreating"}})), Next::Wait(_)));
-    for (message, words) in [
-        ("Nothing was changed. It is used.", "failed their check: It is used"),
-        ("exec sh: no such file", "could not run"),
+    for (code, message, words) in [
+        (REFUSED, "It is used.", "failed their check: It is used"),
+        // The image of an earlier release.
+        (1, "Nothing was changed. It is used.", "failed their check: It is used"),
+        (1, "exec sh: no such file", "could not run"),
     ] {
-        let Next::Write(plan) = with(json!({"terminated": {"exitCode": 1, "message": message}})) else {
+        let Next::Write(plan) = with(json!({"terminated": {"exitCode": code, "message": message}})) else {
             panic!("{message}")
         };
         // Someone may now work on the disks.
@@ -251,7 +254,7 @@ fn the_member_is_released_only_after_the_check() {
     let pool = World::new(POOL).replacing("", Step::NewDisks).held("SafeToService");
     for (world, pod) in [(world, other), (pool, check(&passed))] {
         let removal = Next::Do(vec![Action::DeletePod(Box::new(pod.clone()))]);
-        assert_eq!(next(&Facts { pod: Some(pod), ..world.facts() }, ALL).unwrap(), removal);
+        assert_eq!(next(&StepInputs { pod: Some(pod), ..world.facts() }, ALL).unwrap(), removal);
     }
 }
 

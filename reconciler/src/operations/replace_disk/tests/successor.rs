@@ -7,9 +7,9 @@ use holdfast_crds::operations::replace_disk::successor::{self, Origin};
 use super::*;
 use crate::operations::replace_disk::backend::Disks;
 use crate::operations::replace_disk::check::CONTAINER;
-use crate::operations::replace_disk::next::{Facts, Next, next};
+use crate::operations::replace_disk::next::{Next, StepInputs, next};
 use crate::operations::replace_disk::standing::{Standing, standing};
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 
 const MEMBER: &str = "site-a-storage-1";
 const SUCCESSOR: &str = "site-a-storage-1-cycle";
@@ -43,7 +43,7 @@ fn shared() -> World {
     world
 }
 
-fn site(world: &World, replication: &Value) -> Site {
+fn site(world: &World, replication: &Value) -> SiteView {
     let mut site = world.site();
     site.cluster.spec.storage = from_value(json!({"replicas": 3})).unwrap();
     site.cluster.spec.replication = from_value(replication.clone()).unwrap();
@@ -69,10 +69,10 @@ fn at_step(mut world: World, step: Step) -> World {
     world.with_record(|_| plan(&group(), &one(), "").unwrap().at(step, at(1)))
 }
 
-fn decide(world: &World, change: impl FnOnce(&mut Facts)) -> Next {
+fn decide(world: &World, change: impl FnOnce(&mut StepInputs)) -> Next {
     let site = site(world, &one());
     let (record, disks) = (world.record(), Disks::default());
-    let mut facts = Facts {
+    let mut facts = StepInputs {
         site,
         record,
         node: None,

@@ -11,7 +11,7 @@ use serde_json::{Value, from_value, json};
 use super::fixtures::{cluster, id, member, node, pod};
 use super::site_requests::machines::Machine;
 use super::site_requests::request::Plan;
-use super::site_requests::{Error, Site};
+use super::site_requests::{Error, SiteView};
 use super::{Consent, begin};
 
 pub(crate) const CLAIMS: &str = "n2";
@@ -50,9 +50,9 @@ impl World {
         self.name.parse::<holdfast_crds::operations::requests::HoldRequest>().unwrap().0
     }
 
-    pub(crate) fn site(&self) -> Site {
+    pub(crate) fn site(&self) -> SiteView {
         let members = self.members.iter().map(|node| from_value(node.clone()).unwrap()).collect();
-        let mut site = Site::new(cluster(&self.annotations, &self.status), members);
+        let mut site = SiteView::new(cluster(&self.annotations, &self.status), members);
         site.cluster.metadata.uid = Some("uid".to_owned());
         for n in 1..=3 {
             let mut pod = pod(n);
@@ -66,8 +66,13 @@ impl World {
     pub(crate) fn with_condition(mut self, kind: &str, status: &str, reason: &str) -> Self {
         let conditions = self.status["conditions"].as_array_mut().unwrap();
         conditions.retain(|it| it["type"] != kind);
-        conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": self.name, "lastTransitionTime": at(0)}));
+        conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at(0)}));
         self
+    }
+
+    pub(crate) fn with_failing(mut self, members: &[&str]) -> Self {
+        self.status["details"] = json!({"failingMembers": members});
+        self.with_condition("NodeLocalPoolsReady", "False", "MemberFails")
     }
 
     /// The member at this index is not seen by its peers.

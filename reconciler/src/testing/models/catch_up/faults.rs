@@ -2,7 +2,7 @@
 
 use super::garage::{Kind, LONG_TIMEOUT, Node, REPAIRED, RPC_TIMEOUT, SKIPPED};
 use super::world::{TICK, World};
-use crate::operations::disruption::evidence::Record;
+use holdfast_crds::reports::catch_up::CatchUpRecord;
 
 const A: usize = 0;
 pub(super) const B: usize = 1;
@@ -166,7 +166,7 @@ impl World {
                 self.suspects_metadata = false;
             }
             Fault::EmptiedUnrecorded => {
-                self.edit(|status| status.evidence = Record::default());
+                self.edit(|status| status.evidence = CatchUpRecord::default());
                 self.outage(C, empty);
             }
             Fault::FullDisk => {

@@ -16,7 +16,7 @@ use self::faults::{B, C, Fault};
 use self::garage::Kind;
 use self::world::{Bug, CAUGHT_UP, LAUNCH, PROVEN, STOP, TICK, World};
 use super::{Bounds, catches, check};
-use crate::operations::disruption::evidence::record::Doubt;
+use holdfast_crds::reports::catch_up::Doubt;
 
 const MISSED_BLOCK: Fault = Fault::Outage(B, Kind::Block);
 const MISSED_UPLOAD: Fault = Fault::Outage(C, Kind::Upload);

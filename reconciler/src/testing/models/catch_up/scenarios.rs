@@ -7,10 +7,11 @@ use super::faults::{C, Fault};
 use super::garage::Kind;
 use super::world::{Bug, CAUGHT_UP, Status, TICK, World};
 use super::{MISSED_BLOCK, MISSED_UPLOAD};
-use crate::operations::disruption::evidence::Record;
-use crate::operations::disruption::{QueueWatch, verified_at};
+use crate::operations::disruption::{prove, verified_at};
 use crate::operations::proof::{self, Settings};
 use crate::testing::sim::world::time;
+use holdfast_crds::reports::catch_up::CatchUpRecord;
+use holdfast_crds::reports::catch_up::QueueWatch;
 
 impl World {
     fn after(fault: Fault) -> Self {
@@ -134,7 +135,7 @@ fn a_round_is_launched_three_times_and_then_the_timers_apply() {
 fn no_round_is_launched_at_a_first_observation_in_a_federation_or_over_suspect_metadata() {
     type Change = fn(&mut World);
     let cases: [(Change, &str); 4] = [
-        (|it| it.edit(|status| status.evidence = Record::default()), "began to collect evidence"),
+        (|it| it.edit(|status| status.evidence = CatchUpRecord::default()), "began to collect evidence"),
         // Another release has followed an outage meanwhile.
         (
             |it| it.edit(|status| status.disruption.as_mut().unwrap().disturbed_at = None),
@@ -232,7 +233,7 @@ fn a_watch_that_begins_during_a_proof_keeps_the_quiet_period() {
             let step = if observation < joins_after {
                 proof::step(&site, &view, record.as_ref(), now, &settings)
             } else {
-                watch.prove(&site, &view, &pages, record.as_ref(), now, &settings)
+                prove(&mut watch, &site, &view, &pages, record.as_ref(), now, &settings)
             };
             record = step.redundancy;
             world.launch_repairs(&step.actions, &mut record);
@@ -284,14 +285,14 @@ fn a_new_identity_has_the_skipped_tables_unless_their_sync_has_failed() {
 fn every_record_is_read_back_and_one_of_another_release_counts_as_empty() {
     let read = |mode: &str, record| {
         let cluster = json!({"metadata": {}, "spec": {"catchUp": mode}, "status": {"catchUp": record}});
-        Record::of(&holdfast_crds::resources::parse::cluster(&cluster).unwrap())
+        CatchUpRecord::of(&holdfast_crds::resources::parse::cluster(&cluster).unwrap())
     };
     let mut world = World::after(Fault::VanishedPod(Kind::KeyDeletion));
     world.until(|it| {
         assert_eq!(read("Evidence", json!(it.status().evidence)).as_ref(), Some(&it.status().evidence));
         it.reason == "AllCaughtUp"
     });
-    assert_eq!(read("Evidence", json!({"history": {"doubts": ["Later"]}})), Some(Record::default()));
+    assert_eq!(read("Evidence", json!({"history": {"doubts": ["Later"]}})), Some(CatchUpRecord::default()));
     assert_eq!(read("Timers", json!({})), None);
     let id = world.garage.nodes[C].id();
     let node = json!({"refused": 1, "referencesReceived": 2, "bytesWritten": 3, "mustStore": true, "seenEmpty": 1, "hasRestarted": true});

@@ -12,12 +12,13 @@ use super::garage::{Garage, Node, RPC_TIMEOUT};
 use crate::act::{Action, RepairKind};
 use crate::garage::{Counters, Pages};
 use crate::observe::{FailedReads, GarageView, WorkerState};
-use crate::operations::disruption::evidence::record::{Doubt, Stage};
-use crate::operations::disruption::evidence::{self, Record, Signals};
+use crate::operations::disruption::evidence::{self, Signals};
 use crate::operations::disruption::{self, Input};
 use crate::operations::proof::{self, Facts, LaunchOutcome, Settings};
 use crate::testing::models::Stored;
 use crate::testing::sim::world::time;
+use holdfast_crds::reports::catch_up::CatchUpRecord;
+use holdfast_crds::reports::catch_up::{Doubt, Stage};
 
 pub(super) const TICK: i64 = 15;
 
@@ -62,7 +63,7 @@ pub(super) enum Bug {
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(super) struct Status {
     pub(super) disruption: Option<Disruption>,
-    pub(super) evidence: Record,
+    pub(super) evidence: CatchUpRecord,
     pub(super) proof: Option<Redundancy>,
     rpc_timeout: Option<RpcTimeout>,
     /// The record of an operator that waits for the timers.
@@ -149,7 +150,8 @@ impl World {
         let (settings, failed_reads) = (Settings::default(), &FailedReads::default());
         let facts = Facts::read(&site, &view, now, &settings).unwrap();
 
-        let early_end = status.evidence.queues.early_end(
+        let early_end = disruption::early_end(
+            &mut status.evidence.queues,
             Some(&facts),
             &pages,
             status.disruption.as_ref(),
@@ -284,7 +286,7 @@ impl World {
     }
 
     /// A guard is taken out by hiding what it reads.
-    fn seed_bug(&mut self, view: &mut GarageView, pages: &mut Pages, record: &mut Record) {
+    fn seed_bug(&mut self, view: &mut GarageView, pages: &mut Pages, record: &mut CatchUpRecord) {
         let (Some(bug), Some(history)) = (self.bug, &mut record.history) else { return };
         let (now, none) = (self.garage.now, Counters::default());
         for node in &mut self.garage.nodes {

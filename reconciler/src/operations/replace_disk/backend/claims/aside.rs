@@ -7,13 +7,13 @@ use kube::ResourceExt as _;
 
 use super::plan::{self, ClaimAction, Found, Mounted};
 use super::{Member, kept};
-use crate::operations::replace_disk::Action;
+use crate::act::Action;
 use crate::operations::replace_disk::next::{Next, deletion};
-use crate::site_requests::{Error, Site};
+use crate::site_requests::{Error, SiteView};
 
 /// The next change; `None` once no selected claim has an old volume. `since` is when the member was stopped.
 pub(super) fn next(
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     new: &Selection,
     since: Option<Time>,
@@ -35,7 +35,7 @@ pub(super) fn next(
 
 /// The next change of a claim that is in the way of an old volume.
 pub(super) fn remove(
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     (mounted, found): (&Mounted, &Found),
     since: Option<Time>,
@@ -45,7 +45,7 @@ pub(super) fn remove(
 }
 
 fn of_claim(
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     found: &Found,
     step: ClaimAction,

@@ -7,13 +7,13 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 
 use super::{Member, aside, fresh, kept, plan};
-use crate::operations::replace_disk::Action;
+use crate::act::Action;
 use crate::operations::replace_disk::next::Next;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 
 /// The next change; `None` once each claim has its old volume. The error says why that is impossible.
 pub(super) fn next(
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     old: &VolumeOfClaim,
     now: Time,
@@ -54,7 +54,7 @@ fn names(claim: &PersistentVolumeClaim, volume: &str) -> bool {
 }
 
 /// The record of `replace-disk` can be edited, so only the volume and the status show whose it is.
-pub(super) fn is_kept_for(volume: &PersistentVolume, site: &Site, claim: &str) -> bool {
+pub(super) fn is_kept_for(volume: &PersistentVolume, site: &SiteView, claim: &str) -> bool {
     let reference = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
     reference.is_some_and(|it| {
         it.name.as_deref() == Some(claim) && it.namespace.as_deref() == Some(site.namespace())

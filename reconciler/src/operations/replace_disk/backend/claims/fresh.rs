@@ -18,10 +18,10 @@ use crate::operations::replace_disk::backend::{Disks, Preview};
 use crate::operations::replace_disk::case::{self, Fault};
 use crate::operations::replace_disk::next::Next;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Api, Error, Site};
+use crate::site_requests::{Api, Error, SiteView};
 
 pub(crate) fn preview(
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     swap: &Swap<'_>,
     volumes: &[PersistentVolume],
@@ -79,7 +79,7 @@ pub(super) fn is_taken(volume: &PersistentVolume, claim: &PersistentVolumeClaim)
     plan::bound_claim(volume).is_some_and(|uid| Some(uid) != claim.metadata.uid.as_deref())
 }
 
-pub(crate) fn disks(site: &Site, member: &Member, record: &Record, now: Time) -> Disks {
+pub(crate) fn disks(site: &SiteView, member: &Member, record: &Record, now: Time) -> Disks {
     let swap = record.swap();
     let since = member.stopped(site).permits(swap.member, member.keeps_some(Some(swap.new)));
     let rearrange = match (record.step, &since) {
@@ -133,7 +133,7 @@ pub(crate) fn disks(site: &Site, member: &Member, record: &Record, now: Time) ->
 }
 
 /// N157: the new volumes wait for the member's Node, unless that is gone or off, or a move was requested.
-pub(crate) fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> Nodes<'a> {
+pub(crate) fn nodes<'a>(site: &'a SiteView, swap: &Swap<'a>, machine: Machine) -> Nodes<'a> {
     let own = site.record_of(swap.member).and_then(GarageNode::last_node);
     let own = own.filter(|_| matches!(machine, Machine::Ready | Machine::Down));
     swap.to_node.or(own).map_or_else(
@@ -145,7 +145,7 @@ pub(crate) fn nodes<'a>(site: &'a Site, swap: &Swap<'a>, machine: Machine) -> No
 /// H50: why a member that works must not be stopped yet. With `pause`, the volumes can be created only after it has stopped.
 pub(crate) async fn lack_of_volumes(
     api: &Api,
-    site: &Site,
+    site: &SiteView,
     member: &Member,
     record: &Record,
     machine: Machine,

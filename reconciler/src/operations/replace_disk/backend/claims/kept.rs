@@ -1,31 +1,31 @@
 //! H32: the volumes that a replacement has kept, and when they may be deleted.
 
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::names::{annotation, label};
+use holdfast_crds::names::annotation;
 use holdfast_crds::operations::replace_disk::KeptRecord;
+use holdfast_crds::operations::replace_disk::RETAIN;
 use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason};
 use holdfast_crds::reports::status::{NodeLocalService, Time};
 use holdfast_crds::resources::spec::ConsistencyMode;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use super::plan::bound_claim;
 pub use super::storage::is_on_a_host;
 use super::storage::{self, Shared};
 use crate::site_requests::machines::has_other_identity;
+use crate::site_requests::notice::Notice;
 use crate::site_requests::pending::{is_hold_requested, pending, proof_is_pending};
-use crate::site_requests::{Inventory, Site};
+use crate::site_requests::{Inventory, SiteView};
 
-pub(crate) const RETAIN: &str = "Retain";
 /// For how long an old disk is needed if [`has_one_copy`] was true when its member stopped.
 pub const ONE_COPY: &str = "until you have checked that no object is missing: consistencyMode dangerous acknowledges a write after one copy, \
                             and no proof can find an object that only this member had";
 
 /// The record for the volume of a claim that is about to be deleted. `since` is when its member was stopped.
 pub fn record(
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     claim: &PersistentVolumeClaim,
     successor: Option<PersistentVolumeClaim>,
@@ -39,40 +39,29 @@ pub fn record(
 }
 
 /// The entries of `status.keptVolumes`.
-pub fn listed(site: &Site) -> impl Iterator<Item = (&String, &KeptRecord)> {
+pub fn listed(site: &SiteView) -> impl Iterator<Item = (&String, &KeptRecord)> {
     site.cluster.status.iter().flat_map(|status| &status.kept_volumes)
 }
 
 /// The record of a volume of this site, unless the volume has been offered to another claim since.
-pub fn record_of(volume: &PersistentVolume, site: &Site) -> Option<KeptRecord> {
+pub fn record_of(volume: &PersistentVolume, site: &SiteView) -> Option<KeptRecord> {
     last_record(volume, site).filter(|record| bound_claim(volume) == Some(&record.claim_uid))
 }
 
 /// The record on the volume itself.
-pub fn mark_of(volume: &PersistentVolume, site: &Site) -> Option<KeptRecord> {
+pub fn mark_of(volume: &PersistentVolume, site: &SiteView) -> Option<KeptRecord> {
     let record: KeptRecord =
         serde_json::from_str(volume.annotations().get(annotation::volume::KEPT_FOR)?).ok()?;
     (record.site == site.name()).then_some(record)
 }
 
 /// The later of the records in the status and on the volume, whatever has become of the volume.
-pub(super) fn last_record(volume: &PersistentVolume, site: &Site) -> Option<KeptRecord> {
+pub(super) fn last_record(volume: &PersistentVolume, site: &SiteView) -> Option<KeptRecord> {
     let listed = listed(site).find(|(name, _)| volume.metadata.name.as_ref() == Some(*name));
     mark_of(volume, site)
         .into_iter()
         .chain(listed.map(|(_, record)| record.clone()))
         .max_by_key(|it| it.replaced_at)
-}
-
-/// The merge patch that keeps and marks a volume.
-pub fn patch(record: &KeptRecord) -> Value {
-    json!({
-        "metadata": {
-            "labels": {label::KEPT_VOLUME: "true"},
-            "annotations": {annotation::volume::KEPT_FOR: json!(record).to_string()},
-        },
-        "spec": {"persistentVolumeReclaimPolicy": RETAIN},
-    })
 }
 
 /// H31: whether a volume outlives its claim.
@@ -132,7 +121,7 @@ impl KeptVolume {
 }
 
 /// The kept volumes of a site, among volumes of all sites.
-pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
+pub fn of_site(site: &SiteView, inventory: &Inventory) -> Vec<KeptVolume> {
     let proof_began = valid_proof(site);
     let by_proof = |volume: &PersistentVolume| {
         let record = record_of(volume, site)?;
@@ -166,7 +155,7 @@ pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
 }
 
 /// Whether `replace-claims` has set volumes aside during the current hold.
-pub fn are_set_aside(site: &Site, kept: &[KeptVolume]) -> bool {
+pub fn are_set_aside(site: &SiteView, kept: &[KeptVolume]) -> bool {
     site.cluster.service().filter(|hold| hold.is_off() && is_hold_requested(&site.cluster)).is_some_and(
         |hold| {
             let mut of_hold = kept
@@ -180,7 +169,7 @@ pub fn are_set_aside(site: &Site, kept: &[KeptVolume]) -> bool {
 
 /// The member that runs with another identity while its old volumes are kept and still needed. The record of its replacement is lost
 /// if the GarageCluster was deleted and created again.
-pub fn awaits_role<'k>(site: &Site, kept: &'k [KeptVolume]) -> Option<&'k str> {
+pub fn awaits_role<'k>(site: &SiteView, kept: &'k [KeptVolume]) -> Option<&'k str> {
     let needed = kept.iter().filter(|it| it.state == State::Needed).map(|it| it.member.as_str());
     needed
         .into_iter()
@@ -205,14 +194,14 @@ pub(super) fn is_free(volume: &PersistentVolume) -> bool {
 }
 
 /// H15: whether the newest objects may exist on a single member. The operator also knows the mode with which each process started.
-pub(crate) fn has_one_copy(site: &Site) -> bool {
+pub(crate) fn has_one_copy(site: &SiteView) -> bool {
     site.cluster.spec.consistency_mode() == ConsistencyMode::Dangerous
         || site.has_hold_reason(OutOfServiceReason::NotProven)
             && site.cluster.service().is_some_and(|hold| hold.proven.is_some())
 }
 
 /// When the proof began that verifies the whole site now. Any notice, also a check that could not be made, is a doubt.
-pub fn valid_proof(site: &Site) -> Option<Time> {
+pub fn valid_proof(site: &SiteView) -> Option<Time> {
     let cluster = &site.cluster;
     let status = cluster.status.as_ref()?;
     let replicated = status.condition(ConditionType::FullyReplicated.as_str())?;
@@ -223,5 +212,5 @@ pub fn valid_proof(site: &Site) -> Option<Time> {
         && pending(cluster).is_empty()
         && !proof_is_pending(cluster);
     let began = status.redundancy.as_ref()?.verification.as_ref()?.started_at;
-    began.filter(|_| verified && at_rest && site.notices.is_empty())
+    began.filter(|_| verified && at_rest && !site.notices.iter().any(Notice::is_doubt))
 }

@@ -12,8 +12,8 @@ use kube::ResourceExt as _;
 
 use super::kept;
 use super::plan::{self, Found, Mounted, Stopped};
-use crate::operations::replace_disk::Action;
-use crate::site_requests::{Api, Error, Site};
+use crate::act::Action;
+use crate::site_requests::{Api, Error, SiteView};
 
 /// A member on claims, as the API server has it now.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ pub struct Member {
 
 impl Member {
     /// Reads it.
-    pub async fn read(api: &Api, site: &Site, member: &MemberName) -> Result<Self, Error> {
+    pub async fn read(api: &Api, site: &SiteView, member: &MemberName) -> Result<Self, Error> {
         let Some(name) = member.garage_node() else {
             let what = format!(
                 "{member} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {member} --new all` \
@@ -79,7 +79,12 @@ impl Member {
     }
 
     /// The successor of this member, as the default group will create it. It has no objects yet but its claims.
-    pub(crate) async fn successor(&self, api: &Api, site: &Site, name: &MemberName) -> Result<Self, Error> {
+    pub(crate) async fn successor(
+        &self,
+        api: &Api,
+        site: &SiteView,
+        name: &MemberName,
+    ) -> Result<Self, Error> {
         let (tier, volumes) =
             site.cluster.spec.storage.as_ref().zip(site.cluster.group_volumes()).ok_or_else(|| {
                 Error::refused("spec.storage has no usable default group; see NodeLocalPoolsReady")
@@ -136,12 +141,12 @@ impl Member {
     }
 
     /// What shows that it is stopped.
-    pub const fn stopped<'a>(&'a self, site: &'a Site) -> Stopped<'a> {
+    pub const fn stopped<'a>(&'a self, site: &'a SiteView) -> Stopped<'a> {
         Stopped { site, workload: &self.workload, has_pod: self.has_pod, node_exists: self.node_exists }
     }
 
     /// U4: whether its StatefulSet still has the claim templates from before a rebuild. It can be recreated only during the hold.
-    pub(crate) fn awaits_new_templates(&self, site: &Site) -> bool {
+    pub(crate) fn awaits_new_templates(&self, site: &SiteView) -> bool {
         let mut declared = self.declared.iter();
         declared
             .any(|(_, volumes)| crate::backend::awaits_new_templates(&site.cluster, &self.workload, volumes))
@@ -203,7 +208,7 @@ impl Member {
 }
 
 /// Reads a claim and what belongs to it.
-async fn find(api: &Api, site: &Site, mounted: &Mounted) -> Result<Found, Error> {
+async fn find(api: &Api, site: &SiteView, mounted: &Mounted) -> Result<Found, Error> {
     let mut found = Found { claim: api.get(&mounted.claim).await?, ..Found::default() };
     if let Some(name) = found.claim.as_ref().and_then(plan::volume_name) {
         found.volume = api.volume(name).await?;

@@ -13,7 +13,7 @@ use kube::api::ObjectMeta;
 
 use crate::operations::replace_disk::backend::permit::hold_allows;
 use crate::site_requests::Error;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::pending::is_hold_requested;
 
 /// A claim that a member's StatefulSet mounts.
@@ -48,7 +48,7 @@ pub(crate) fn mounted(workload: &StatefulSet, declared: Option<&Volumes>) -> Vec
 /// What shows that a member is stopped, read from the API server just now.
 pub struct Stopped<'a> {
     /// The site.
-    pub site: &'a Site,
+    pub site: &'a SiteView,
     /// The member's StatefulSet.
     pub workload: &'a StatefulSet,
     /// Whether the member has a Pod.

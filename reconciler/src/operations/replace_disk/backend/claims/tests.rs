@@ -15,7 +15,7 @@ use super::{back, fresh, helper};
 use crate::site_requests::machines::Machines;
 use crate::site_requests::notice::{Notice, Reason};
 use crate::site_requests::request;
-use crate::site_requests::{Inventory, Site};
+use crate::site_requests::{Inventory, SiteView};
 use crate::testing::fixtures::objects::{cluster, id};
 use crate::testing::fixtures::objects::{node, pod, status};
 use holdfast_crds::operations::replace_disk::{KeptRecord, Selection, Swap};
@@ -37,8 +37,8 @@ fn member(n: u8) -> GarageNode {
     .unwrap()
 }
 
-fn site(annotations: &Value, status: &Value) -> Site {
-    Site::new(cluster(annotations, status), (1..=3).map(member).collect())
+fn site(annotations: &Value, status: &Value) -> SiteView {
+    SiteView::new(cluster(annotations, status), (1..=3).map(member).collect())
 }
 
 fn condition(kind: &str, status: &str, reason: &str) -> Value {
@@ -50,7 +50,7 @@ fn service(phase: &str) -> Value {
         "phaseStartedAt": at(10)})
 }
 
-fn held(phase: &str, reason: &str) -> Site {
+fn held(phase: &str, reason: &str) -> SiteView {
     let status = json!({"nodeLocalService": service(phase), "conditions": condition("NodeLocalOutOfService", "False", reason)});
     site(&json!({key::OUT_OF_SERVICE: MEMBER}), &status)
 }
@@ -125,7 +125,7 @@ fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
 #[test]
 fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
     let member = MemberName::on_claims(MEMBER).unwrap();
-    let permits = |site: &Site, replicas, has_pod, node_exists, keeps_some| {
+    let permits = |site: &SiteView, replicas, has_pod, node_exists, keeps_some| {
         let stopped = Stopped { site, workload: &workload(replicas), has_pod, node_exists };
         stopped.permits(&member, keeps_some).map_err(|failure| failure.what)
     };
@@ -141,7 +141,7 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
     released.cluster.metadata.annotations = None;
     let mut members: Vec<GarageNode> = unconfirmed.members().cloned().collect();
     members[1].status.as_mut().unwrap().connected = false;
-    let two_down = Site::new(unconfirmed.cluster.clone(), members);
+    let two_down = SiteView::new(unconfirmed.cluster.clone(), members);
     for (refusal, words) in [
         (permits(&site(&json!({}), &json!({})), 0, false, true, false), "is not out of service"),
         (permits(&released, 0, false, true, false), "is not out of service"),
@@ -238,8 +238,7 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
     );
     let marked = |claim_uid: &str, phase: &str| {
         let mut volume = volume(claim_uid, phase);
-        volume.metadata.annotations =
-            from_value(kept::patch(&record)["metadata"]["annotations"].clone()).unwrap();
+        volume.metadata.annotations = from_value(record.patch()["metadata"]["annotations"].clone()).unwrap();
         volume
     };
     let proven = |began: u8, value: &str| {
@@ -249,7 +248,7 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
             &json!({"conditions": condition("FullyReplicated", value, "Verified"), "redundancy": proof}),
         )
     };
-    let state = |site: &Site, volume| {
+    let state = |site: &SiteView, volume| {
         kept::of_site(site, &Inventory { volumes: vec![volume], ..Inventory::EMPTY })
             .pop()
             .map(|kept| kept.state)
@@ -261,7 +260,7 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
     let mut sole = released();
     let mut of_one_copy = record.clone();
     of_one_copy.one_copy = true;
-    let patch = kept::patch(&of_one_copy);
+    let patch = holdfast_crds::operations::replace_disk::KeptRecord::patch(&of_one_copy);
     sole.metadata.annotations = from_value(patch["metadata"]["annotations"].clone()).unwrap();
     assert_eq!(state(&proven(21, "True"), sole), Some(State::MayHaveOnlyCopy));
     let mut unchecked = proven(21, "True");

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::operations::replace_disk::helper_pod::task::{Aside, Task};
 use crate::operations::replace_disk::helper_pod::{self, Helper};
 use crate::site_requests::Error;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 
 /// Where the files move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub fn task(direction: Direction, metadata: &str, identity: NodeId) -> Task {
 
 /// The spec of the Pod that does it. Its scheduling rules keep it apart from Garage (H21).
 pub(crate) fn pod(
-    site: &Site,
+    site: &SiteView,
     member: &MemberName,
     identity: NodeId,
     direction: Direction,

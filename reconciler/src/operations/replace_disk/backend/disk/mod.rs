@@ -8,7 +8,6 @@ mod work;
 use holdfast_crds::ids::{KubernetesNodeName, MemberName, PoolName, Quoted};
 use holdfast_crds::names::{self, ClusterId, DiskLayout, clean_path};
 use holdfast_crds::operations::replace_disk::METADATA;
-use holdfast_crds::reports::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::resources::v1beta2::NodeLocalPool;
 use holdfast_crds::storage::claims::METADATA_MOUNT;
 use holdfast_crds::text::manifest::to_yaml;
@@ -22,9 +21,9 @@ use super::Disk;
 use super::permit::hold_allows;
 use crate::operations::replace_disk::helper_pod::{self, Helper};
 use crate::site_requests::Error;
-use crate::site_requests::pending::is_hold_requested;
+use crate::site_requests::pending;
 use crate::site_requests::request;
-use crate::site_requests::{Api, Site};
+use crate::site_requests::{Api, SiteView};
 
 /// What is new on the member's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +37,7 @@ pub enum New {
 }
 
 /// What the Pods on the disks of a pool member are derived from. Without its DaemonSet, they have no settings to take.
-pub async fn helper(api: &Api, site: &Site, member: &MemberName, image: &str) -> Result<Helper, Error> {
+pub async fn helper(api: &Api, site: &SiteView, member: &MemberName, image: &str) -> Result<Helper, Error> {
     let workload: Option<DaemonSet> =
         api.get(&names::daemon_set_name(&site.cluster.name_any(), pool_and_node(member)?.0)).await?;
     let template = workload.and_then(|set| set.spec?.template.spec).unwrap_or_default();
@@ -48,7 +47,7 @@ pub async fn helper(api: &Api, site: &Site, member: &MemberName, image: &str) ->
 /// The command, or the manifest of a Job that does the same. `on_system_disk` lists the directories that need no disk of
 /// their own. If only some data disks are new, `keep` has the name or the directory of each other one.
 pub fn text(
-    site: &Site,
+    site: &SiteView,
     member: &str,
     new: New,
     keep: &[String],
@@ -103,13 +102,17 @@ fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]
 }
 
 /// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
-pub fn access(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
+pub fn access(site: &SiteView, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
     permits(site, member)?;
     beside_no_garage(site, member, helper)
 }
 
 /// The same for a member that may still be running.
-fn beside_no_garage(site: &Site, member: &MemberName, helper: &Helper) -> Result<(Value, Vec<Disk>), Error> {
+fn beside_no_garage(
+    site: &SiteView,
+    member: &MemberName,
+    helper: &Helper,
+) -> Result<(Value, Vec<Disk>), Error> {
     let (pool, layout) = declared_disks(site, member)?;
     let disk = |mount: &str, path: &str| Disk {
         mount: mount.to_owned(),
@@ -130,22 +133,25 @@ fn pool_and_node(member: &MemberName) -> Result<(&PoolName, &KubernetesNodeName)
     }
 }
 
-fn id(site: &Site) -> Result<ClusterId, Error> {
+fn id(site: &SiteView) -> Result<ClusterId, Error> {
     site.cluster.id().ok_or_else(|| Error::failed(format!("{} has no UID", site.name())))
 }
 
-fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
+fn held_disks<'a>(site: &'a SiteView, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
     permits(site, member)?;
     declared_disks(site, member)
 }
 
 /// H30: whether a manual step may work on the member's disks.
-fn permits(site: &Site, member: &MemberName) -> Result<(), Error> {
+fn permits(site: &SiteView, member: &MemberName) -> Result<(), Error> {
     is_out(site, member)?;
     hold_allows(site, member)
 }
 
-fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
+fn declared_disks<'a>(
+    site: &'a SiteView,
+    member: &MemberName,
+) -> Result<(&'a NodeLocalPool, DiskLayout), Error> {
     let (name, _) = pool_and_node(member)?;
     let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == *name);
     pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
@@ -153,13 +159,8 @@ fn declared_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLo
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
-pub(crate) fn is_out(site: &Site, member: &MemberName) -> Result<(), Error> {
-    let maintenance =
-        site.cluster.service().filter(|maintenance| maintenance.member_name().as_ref() == Some(member));
-    if maintenance
-        .is_some_and(|maintenance: &NodeLocalService| maintenance.phase == ServicePhase::OutOfService)
-        && is_hold_requested(&site.cluster)
-    {
+pub(crate) fn is_out(site: &SiteView, member: &MemberName) -> Result<(), Error> {
+    if pending::is_out(&site.cluster, member) {
         return Ok(());
     }
     Err(Error::refused(format!(

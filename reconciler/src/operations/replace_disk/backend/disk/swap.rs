@@ -12,7 +12,7 @@ use crate::operations::replace_disk::backend::{Disks, Preview};
 use crate::operations::replace_disk::helper_pod;
 use crate::operations::replace_disk::helper_pod::Helper;
 use crate::site_requests::Error;
-use crate::site_requests::Site;
+use crate::site_requests::SiteView;
 use crate::site_requests::machines::Machine;
 use holdfast_crds::operations::replace_disk::Swap;
 use holdfast_crds::operations::replace_disk::{METADATA, Selection};
@@ -38,7 +38,7 @@ fn selected(pool: &NodeLocalPool, layout: &DiskLayout, new: &Selection) -> Vec<S
         .collect()
 }
 
-pub(crate) fn preview(site: &Site, swap: &Swap<'_>) -> Result<Preview, Error> {
+pub(crate) fn preview(site: &SiteView, swap: &Swap<'_>) -> Result<Preview, Error> {
     let (pool, layout) = declared_disks(site, swap.member)?;
     check_directories(&Work::new(pool, &layout, New::All, &[]), swap.member, swap.on_system_disk)?;
     let all = directories(pool, &layout);
@@ -62,7 +62,7 @@ pub(crate) fn preview(site: &Site, swap: &Swap<'_>) -> Result<Preview, Error> {
     Ok(preview)
 }
 
-pub(crate) fn disks(site: &Site, swap: &Swap<'_>, machine: Machine) -> Result<Disks, Error> {
+pub(crate) fn disks(site: &SiteView, swap: &Swap<'_>, machine: Machine) -> Result<Disks, Error> {
     let (pool, layout) = declared_disks(site, swap.member)?;
     let (_, node) = pool_and_node(swap.member)?;
     let mut disks = Disks {
@@ -105,7 +105,7 @@ fn how_to_select(pool: &NodeLocalPool, node: &str) -> String {
 }
 
 /// The Pod of `disk --job`, for the selected directories.
-pub fn check(site: &Site, swap: &Swap<'_>, helper: &Helper) -> Result<Value, Error> {
+pub fn check(site: &SiteView, swap: &Swap<'_>, helper: &Helper) -> Result<Value, Error> {
     let (pool, layout) = declared_disks(site, swap.member)?;
     let new = if swap.new.includes(METADATA) { New::All } else { New::Data };
     let mut work = Work::new(pool, &layout, new, swap.on_system_disk);

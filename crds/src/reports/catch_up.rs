@@ -1,36 +1,37 @@
 //! `status.catchUp`. It holds no counter that clients raise, so a busy site costs no status write.
+#![expect(missing_docs, reason = "the format is internal, so only what its name does not say is documented")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Not;
 
-use holdfast_crds::ids::NodeId;
-use holdfast_crds::reports::status::Time;
-use holdfast_crds::resources::v1beta2::{CatchUp, GarageCluster};
 use serde::{Deserialize, Serialize};
 
-use crate::operations::disruption::QueueWatch;
+use crate::ids::NodeId;
+use crate::reports::disruption::Disruption;
+use crate::reports::status::Time;
+use crate::resources::v1beta2::{CatchUp, GarageCluster};
 
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Record {
-    pub(crate) queues: QueueWatch,
+pub struct CatchUpRecord {
+    pub queues: QueueWatch,
     /// Absent on a site that needs every node.
-    pub(crate) history: Option<History>,
+    pub history: Option<History>,
     /// Since when `DisruptionAllowed` has not been True.
-    pub(crate) withheld_since: Option<Time>,
+    pub withheld_since: Option<Time>,
 }
 
-impl Record {
+impl CatchUpRecord {
     /// The stored record; `None` if the spec asks for the timers. One of another release counts as empty, so the timers apply.
-    pub(crate) fn of(cluster: &GarageCluster) -> Option<Self> {
+    pub fn of(cluster: &GarageCluster) -> Option<Self> {
         let stored = cluster.status.as_ref().and_then(|status| status.catch_up.as_ref());
-        (cluster.spec.catch_up() == CatchUp::Evidence)
-            .then(|| stored.and_then(|record| Self::deserialize(record).ok()).unwrap_or_default())
+        (cluster.spec.catch_up() == CatchUp::Evidence).then(|| stored.cloned().unwrap_or_default())
     }
 
     /// The record after every node has accepted the launch of its round.
-    pub(crate) fn launched(mut self, now: Time) -> Self {
+    #[must_use]
+    pub fn launched(mut self, now: Time) -> Self {
         if let Some(round) = self.history.as_mut().and_then(|it| it.round.as_mut()) {
             (round.stage, round.stage_since) = (Stage::Syncing, now);
         }
@@ -42,32 +43,32 @@ impl Record {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct History {
+pub struct History {
     /// A copy of `status.disruption.disturbedAt`. It differs after a release that does not keep this record.
-    pub(crate) disturbed_at: Option<Time>,
+    pub disturbed_at: Option<Time>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) doubts: BTreeSet<Doubt>,
+    pub doubts: BTreeSet<Doubt>,
     /// The nodes that were down or have restarted since all were last up together.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) away: BTreeSet<NodeId>,
-    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    pub away: BTreeSet<NodeId>,
+    pub nodes: BTreeMap<NodeId, Node>,
     /// A disturbance was observed, so a round may be launched.
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) needs_round: bool,
+    pub needs_round: bool,
     /// The launches since a round last ended.
-    pub(crate) launches: i32,
+    pub launches: i32,
     /// The rounds that have ended since a node was last absent.
-    pub(crate) rounds: i32,
-    pub(crate) round: Option<Round>,
+    pub rounds: i32,
+    pub round: Option<Round>,
     /// A key, bucket, alias or token may have changed since `push` began, or since the last one did.
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) keys_changed: bool,
-    pub(crate) push: Option<Push>,
+    pub keys_changed: bool,
+    pub push: Option<Push>,
 }
 
 /// N170: an event after which a round and its block checks are not enough. The order is that of relevance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) enum Doubt {
+pub enum Doubt {
     Metadata,
     Hold,
     FileSystem,
@@ -83,7 +84,7 @@ pub(crate) enum Doubt {
 }
 
 impl Doubt {
-    pub(super) const fn cause(self) -> &'static str {
+    pub const fn cause(self) -> &'static str {
         match self {
             Self::Metadata => "a node may have lost metadata",
             Self::Hold => "a member was held or replaced",
@@ -105,7 +106,7 @@ impl Doubt {
     }
 
     /// Whether every missing block is in a queue after a round. A node queues none for the references that it already had.
-    pub(super) const fn shows_in_queues(self) -> bool {
+    pub const fn shows_in_queues(self) -> bool {
         matches!(self, Self::RefusedWrite | Self::BlockErrors | Self::Mode | Self::Layout | Self::SeveralAway)
     }
 }
@@ -114,43 +115,43 @@ impl Doubt {
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Node {
-    pub(crate) process: Option<String>,
+pub struct Node {
+    pub process: Option<String>,
     /// A digest of its image.
-    pub(crate) image: Option<String>,
-    pub(crate) data_total: Option<i64>,
-    pub(crate) metadata_total: Option<i64>,
-    pub(crate) refused: u64,
-    pub(crate) key_changes: u64,
+    pub image: Option<String>,
+    pub data_total: Option<i64>,
+    pub metadata_total: Option<i64>,
+    pub refused: u64,
+    pub key_changes: u64,
     /// When its last restart was observed.
-    pub(crate) restarted_at: Option<Time>,
+    pub restarted_at: Option<Time>,
     /// When its peers first heard it after its last outage.
-    pub(crate) returned_at: Option<Time>,
+    pub returned_at: Option<Time>,
 }
 
 /// N168: one tables repair on every storage node.
 #[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Round {
-    pub(crate) began_at: Time,
-    pub(crate) stage: Stage,
-    pub(crate) stage_since: Time,
+pub struct Round {
+    pub began_at: Time,
+    pub stage: Stage,
+    pub stage_since: Time,
     /// The nodes that have completed the stage. In `Ended`, those that have run the checks of the blocks that they missed.
-    pub(crate) done: BTreeSet<NodeId>,
+    pub done: BTreeSet<NodeId>,
     /// The failed calls and the table workers' errors of all nodes, apart from timeouts.
-    pub(crate) failures: u64,
+    pub failures: u64,
     /// The calls to each storage node that have timed out.
-    pub(crate) timeouts: BTreeMap<NodeId, u64>,
+    pub timeouts: BTreeMap<NodeId, u64>,
     /// Every node has the keys that any had when the round began.
-    pub(crate) has_keys: bool,
+    pub has_keys: bool,
     /// The rest of N169 was observed too.
-    pub(crate) allows_stop: bool,
-    pub(crate) empty_since: Option<Time>,
+    pub allows_stop: bool,
+    pub empty_since: Option<Time>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Stage {
+pub enum Stage {
     Hashing,
     Syncing,
     /// Each node was idle once. That can also be the instant between two syncs.
@@ -161,7 +162,20 @@ pub(crate) enum Stage {
 /// The wait for Garage's own sync of keys, buckets, aliases and tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Push {
-    pub(crate) since: Time,
-    pub(crate) failures: u64,
+pub struct Push {
+    pub since: Time,
+    pub failures: u64,
+}
+
+/// What a proof that may end early keeps between two observations.
+#[serde_with::skip_serializing_none]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct QueueWatch {
+    /// The record of N31, for a site that has no `status.disruption`.
+    pub comparison: Option<Disruption>,
+    /// The new identity whose role was the last disturbance.
+    pub newcomer: Option<NodeId>,
+    /// The first of the successive observations of empty queues in this quiet period.
+    pub empty_since: Option<Time>,
 }

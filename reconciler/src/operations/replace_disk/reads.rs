@@ -1,35 +1,28 @@
-//! Asks the API server what the decision of a disk replacement needs.
-
-use std::collections::BTreeSet;
+//! Reads the objects on which a disk replacement works, for the operator and for the plugin.
 
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::operations::replace_disk::{Record, Step};
 use holdfast_crds::reports::status::Time;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
-use tokio::time::{Instant, timeout_at};
+use k8s_openapi::api::core::v1::{Node, Pod};
+use tokio::time::Instant;
 
 use super::backend::{Disks, Objects};
-use super::next::{self, Facts, Next};
+use super::next::{self, Next, StepInputs};
 use super::trial::{self, Trial, Tried};
 use super::{case, helper_pod, successor, turn};
-use crate::site_requests::api::Permission;
+use crate::site_requests::api::until;
 use crate::site_requests::machines::Machine;
-use crate::site_requests::{Api, Error, Site, verdict};
+use crate::site_requests::{Api, Error, SiteView, verdict};
 
-/// What a decision needs.
+/// What must be read before the next step is known.
 #[derive(Debug)]
-pub(crate) enum Inquiry {
+pub(crate) enum Read {
     /// The state of the member's Node, if its name is known.
     Machine(Option<String>),
     /// The reads and dry runs of a replacement that is about to begin.
     Trial(Box<Planned>),
     /// The objects on which the current step of this replacement works.
     Objects(Box<Record>),
-    /// The Pod that a trial may have left.
-    TrialPod,
-    /// Which of these the operator has.
-    Permissions(BTreeSet<Permission>),
-    Volumes,
 }
 
 #[derive(Debug)]
@@ -40,87 +33,40 @@ pub(crate) struct Planned {
     pub(super) prepares_disks: bool,
 }
 
-/// `None` until it was asked for. A failure is an answer too, so no inquiry is made twice.
-type Answer<T> = Option<Result<T, Error>>;
-
-/// The answer to each [`Inquiry`].
+/// The result of each [`Read`]; `None` until it was made.
 #[derive(Default)]
-pub(crate) struct Found {
-    pub(crate) machine: Answer<Machine>,
-    pub(crate) trial: Answer<Option<Next>>,
-    pub(crate) objects: Answer<Facts>,
-    pub(crate) trial_pod: Answer<Option<Pod>>,
-    pub(crate) permissions: Answer<BTreeSet<Permission>>,
-    pub(crate) volumes: Answer<Vec<PersistentVolume>>,
+pub(crate) struct Readings {
+    pub(crate) machine: Option<Result<Machine, Error>>,
+    pub(crate) trial: Option<Result<Option<Next>, Error>>,
+    pub(crate) objects: Option<Result<StepInputs, Error>>,
 }
 
-/// Why there is no decision.
-pub(crate) enum Pending {
-    Needs(Inquiry),
-    Failed(Error),
-}
-
-impl From<Error> for Pending {
-    fn from(error: Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-impl Inquiry {
-    /// The answer, or else the need for it.
-    pub(crate) fn or_answer<T>(self, answer: Option<&Result<T, Error>>) -> Result<&T, Pending> {
-        Ok(answer.ok_or(Pending::Needs(self))?.as_ref().map_err(Error::clone)?)
-    }
-}
-
-impl Found {
-    /// Adds an answer. Each call to the API server has a deadline of its own, and `end` limits them all together.
-    pub(crate) async fn ask(
+impl Readings {
+    /// Each call to the API server has a deadline of its own, and `end` limits them all together.
+    pub(crate) async fn add(
         &mut self,
-        inquiry: Inquiry,
+        wanted: Read,
         api: &Api,
-        site: &Site,
+        site: &SiteView,
         now: Time,
         end: Option<Instant>,
     ) {
-        match inquiry {
-            Inquiry::Machine(name) => {
+        match wanted {
+            Read::Machine(name) => {
                 self.machine = Some(until(end, machine(api, name.as_deref())).await.map(|(_, state)| state));
             }
-            Inquiry::Trial(planned) => {
+            Read::Trial(planned) => {
                 self.trial = Some(until(end, Box::pin(prepare(api, site, &planned, now))).await);
             }
-            Inquiry::Objects(record) => {
+            Read::Objects(record) => {
                 self.objects = Some(until(end, Box::pin(read(api, site, &record, now))).await);
             }
-            Inquiry::TrialPod => {
-                self.trial_pod = Some(until(end, Box::pin(api.get(&trial::name(site)))).await);
-            }
-            Inquiry::Permissions(needed) => {
-                self.permissions = Some(until(end, Box::pin(granted(api, needed))).await);
-            }
-            Inquiry::Volumes => self.volumes = Some(until(end, Box::pin(api.volumes())).await),
         }
     }
 }
 
-async fn until<T>(end: Option<Instant>, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let Some(end) = end else { return read.await };
-    timeout_at(end, read)
-        .await
-        .unwrap_or_else(|_| Err(Error::unavailable("the API server did not answer in time")))
-}
-
-async fn granted(api: &Api, needed: BTreeSet<Permission>) -> Result<BTreeSet<Permission>, Error> {
-    let mut granted = BTreeSet::new();
-    for permission in needed {
-        granted.extend(api.may(permission).await?.then_some(permission));
-    }
-    Ok(granted)
-}
-
 /// A Node and its state.
-async fn machine(api: &Api, name: Option<&str>) -> Result<(Option<Node>, Machine), Error> {
+pub async fn machine(api: &Api, name: Option<&str>) -> Result<(Option<Node>, Machine), Error> {
     let Some(name) = name else { return Ok((None, Machine::Unknown)) };
     let node = Box::pin(api.node(name)).await?;
     let machine = Machine::of(node.as_ref());
@@ -128,7 +74,7 @@ async fn machine(api: &Api, name: Option<&str>) -> Result<(Option<Node>, Machine
 }
 
 /// Q4: the first write is made only when nothing that the later steps need is known to be missing. Returns what must happen before.
-async fn prepare(api: &Api, site: &Site, planned: &Planned, now: Time) -> Result<Option<Next>, Error> {
+async fn prepare(api: &Api, site: &SiteView, planned: &Planned, now: Time) -> Result<Option<Next>, Error> {
     let trial = Box::pin(Trial::read(api, site, &planned.record, planned.machine)).await?;
     Box::pin(trial.check_plan(&[])).await?;
     if !planned.prepares_disks {
@@ -156,7 +102,7 @@ async fn prepare(api: &Api, site: &Site, planned: &Planned, now: Time) -> Result
     })
 }
 
-async fn read(api: &Api, site: &Site, record: &Record, now: Time) -> Result<Facts, Error> {
+async fn read(api: &Api, site: &SiteView, record: &Record, now: Time) -> Result<StepInputs, Error> {
     let recorded = record.node.as_ref().map(KubernetesNodeName::as_str);
     let name = case::node_of(site, &record.member).filter(|_| record.step < Step::Release).or(recorded);
     let (node, machine) = machine(api, name).await?;
@@ -190,5 +136,5 @@ async fn read(api: &Api, site: &Site, record: &Record, now: Time) -> Result<Fact
         let is_own = |pod: &Pod| next::age(pod, now) >= now.seconds_since(record.started_at);
         trial = Box::pin(api.get(&trial::name(site))).await?.filter(is_own);
     }
-    Ok(Facts { site: site.clone(), record: record.clone(), node, machine, disks, pod, trial, now })
+    Ok(StepInputs { site: site.clone(), record: record.clone(), node, machine, disks, pod, trial, now })
 }
