@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Manifests {
     /// The GarageCluster and its GarageNodes
-    SiteView,
+    Site,
     /// The admission policies that keep the old Pods from returning; do not put them into Git
     Policies,
     /// A GarageBucket and a GarageKey for each bucket and key, with deletionPolicy: Retain
