@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::commands::{check_disks, choose_engine, convert, disk_task, lint, postpone, switch_layout};
+use crate::commands::{
+    check_disks, choose_engine, convert, disk_task, lint, postpone, switch_layout, watch_disks,
+};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
@@ -58,6 +60,9 @@ pub(crate) enum Command {
     /// Set a layout with another replication factor aside, or restore it. Runs as an init container.
     #[command(hide = true)]
     SwitchLayout(switch_layout::Args),
+    /// Test the volumes of a member, and answer the operator's questions about them. Runs beside Garage.
+    #[command(hide = true, name = holdfast_crds::storage::watch::COMMAND)]
+    WatchDisks(watch_disks::Args),
     /// Do nothing until killed. Runs in the Pod that makes a drain wait for a member of a pool.
     #[command(hide = true)]
     GuardDrains,

@@ -37,6 +37,7 @@ fn main() -> ExitCode {
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),
         cli::Command::SwitchLayout(args) => commands::switch_layout::main(&args),
+        cli::Command::WatchDisks(args) => commands::watch_disks::main(&args),
         cli::Command::GuardDrains => loop {
             std::thread::park();
         },

@@ -55,6 +55,7 @@ fn database(node_id: NodeId) -> DatabaseRecord {
             lower_since: None,
         }),
         suspected_loss: None,
+        loss_accepted_at: Some(time()),
     }
 }
 
@@ -115,6 +116,7 @@ fn full(moment: Moment) -> Redundancy {
         verification: Some(Verification {
             oldest_scan_at: Some(time()),
             expired: Some(true),
+            ended_by_restart: Some(true),
             phase: Phase::ScanningBlocks,
             trigger: Some(Trigger::LayoutChanged),
             started_at: Some(time()),

@@ -251,8 +251,15 @@ impl<'a> Planner<'a> {
         let doubt = self.recovery.lost_metadata(input).or_else(|| self.recovery.doubt(input));
         // U5: smaller capacities enter the layout together, or data would move to the members that still have the old one.
         let edits_member = |action: &Action| matches!(action, Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode);
-        let is_resizing = input.observation.kubernetes.cluster.rebuild().allows_changes()
-            && step.actions.iter().any(edits_member);
+        let cluster = &input.observation.kubernetes.cluster;
+        // U11: so do larger ones. Garage can also lose a layout that it writes to a full disk.
+        let is_copying = cluster.copies_volumes()
+            && cluster.rebuild().is_under_way()
+            && cluster
+                .member_rebuild()
+                .is_none_or(|it| it.completed_at.is_some() || !it.remaining.is_empty());
+        let is_resizing =
+            is_copying || cluster.rebuild().allows_changes() && step.actions.iter().any(edits_member);
         let may_assign = self.may_change()
             && doubt.is_none()
             && !is_resizing

@@ -12,6 +12,7 @@ use garage_holdfast::disks::read::{
     DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, any, at, has, has_blocks, has_database, identity,
     if_present, is_open,
 };
+use garage_holdfast::disks::snapshots;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::reports::status::Time;
@@ -55,6 +56,9 @@ pub(crate) struct Args {
     /// The Pod runs a gateway.
     #[arg(long)]
     gateway: bool,
+    /// The directory of Garage's metadata snapshots.
+    #[arg(long)]
+    snapshots: Option<PathBuf>,
 }
 
 /// A refusal keeps Garage from starting.
@@ -111,6 +115,21 @@ fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<
         }
         // A member with a full metadata disk must start.
         Some(Err(error)) => report.incomplete = Some(format!("{MEMORY} could not be written ({error})")),
+    }
+    match args.snapshots.as_ref().filter(|_| report.refusal.is_none()).map(|it| snapshots::keep(metadata, it))
+    {
+        Some(Ok(kept)) if !kept.is_empty() => {
+            println!(
+                "The database is far smaller than the snapshots {}, so those are also in {}",
+                kept.join(", "),
+                snapshots::KEPT
+            );
+        }
+        Some(Err(error)) => {
+            report.incomplete =
+                Some(format!("its snapshots could not be compared with its database ({error})"));
+        }
+        _ => {}
     }
     let device = |path: &PathBuf| fs::metadata(path).ok().map(|found| found.dev());
     report.devices = device(metadata).zip(args.data_dirs.first().and_then(device)).map(Into::into);
@@ -248,6 +267,7 @@ mod tests {
                 cluster_uid: "first".to_owned(),
                 fixed_peers: gateway,
                 gateway,
+                snapshots: None,
             };
             check(&args, Time::new(Timestamp::UNIX_EPOCH))
         }

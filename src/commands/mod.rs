@@ -1,4 +1,4 @@
-//! Subcommands that run once and exit.
+//! The subcommands other than `serve`.
 
 pub(crate) mod check_disks;
 pub(crate) mod choose_engine;
@@ -9,3 +9,4 @@ pub(crate) mod lint;
 pub(crate) mod live;
 pub(crate) mod postpone;
 pub(crate) mod switch_layout;
+pub(crate) mod watch_disks;

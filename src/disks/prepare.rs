@@ -84,7 +84,7 @@ fn forget_data(metadata: &Path) -> io::Result<()> {
     sync(metadata)
 }
 
-fn was_used(directory: &Path) -> io::Result<bool> {
+pub(super) fn was_used(directory: &Path) -> io::Result<bool> {
     Ok(has(directory, ".")?
         && (has(directory, NODE_KEY)?
             || has(directory, DATA_MARKER)?

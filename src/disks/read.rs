@@ -15,6 +15,9 @@ pub const DATA_MARKER: &str = "garage-marker";
 /// Those records from before each replacement of a data disk, one after the other.
 pub const REPLACED_DATA_LAYOUT: &str = "data_layout.replaced";
 
+/// The file that the disk watcher writes in each volume.
+pub const PROBE: &str = ".holdfast-probe";
+
 /// The database of each engine.
 const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];
 /// The files on which LMDB and SQLite hold a lock while a database is open.
@@ -97,6 +100,17 @@ pub fn has(directory: &Path, name: &str) -> io::Result<bool> {
 /// Whether a metadata directory has the database of any engine.
 pub fn has_database(metadata: &Path) -> io::Result<bool> {
     any(DATABASES, |name| has(metadata, name))
+}
+
+/// The files that hold those databases, with their write-ahead logs.
+pub fn database_files(metadata: &Path) -> io::Result<Vec<fs::Metadata>> {
+    let paths =
+        ["db.lmdb/data.mdb", "db.sqlite", "db.sqlite-wal", "db.fjall"].map(|name| metadata.join(name));
+    let found = paths
+        .iter()
+        .map(fs::metadata)
+        .filter(|it| !it.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound));
+    found.collect()
 }
 
 /// Whether a process has that database open, also in another container.

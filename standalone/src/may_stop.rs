@@ -261,7 +261,7 @@ fn decide(
         return match fault {
             Fault::Down | Fault::JustStarted => no(format!("{what}: two nodes would be down at once")),
             Fault::Full(_) => no(format!("{what}: once it is full, writes fail without this node")),
-            Fault::Database(_) => no(format!("{what}: writes would fail without this node")),
+            Fault::Database(_) | Fault::Disk(_) => no(format!("{what}: writes would fail without this node")),
             Fault::LacksBlocks(_) if missing_blocks::lacks_the_same(seen.observation, node, id) => {
                 no(format!("{what}, and so is this node: resolve that first. {}", missing_blocks::LIST))
             }

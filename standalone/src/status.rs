@@ -26,6 +26,7 @@ use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
 use crate::health::Health;
 use crate::observation::Observation;
+use crate::refusals;
 use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
 use crate::verify::{names, operated, reached};
@@ -130,7 +131,8 @@ pub struct Proof {
 pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) -> Result<Overview, Failure> {
     let mut access = Access::find(&args.flags, &variable)?;
     let http = access.http()?;
-    let seen = Box::pin(survey(&http, &mut access, Needs::Read)).await?;
+    let mut seen = Box::pin(survey(&http, &mut access, Needs::Read)).await?;
+    Box::pin(refusals::add(&http, &access, &mut seen)).await;
     let (moment, now) = seen.begun;
     let core = reached(&access, &seen)?;
     let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
@@ -405,6 +407,11 @@ pub(crate) fn checks(
         "all storage nodes have free space",
         faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))),
     );
+    check(
+        "writes",
+        "no storage node is known to refuse writes",
+        faults(|fault| matches!(fault, Fault::Disk(_))),
+    );
     check("databases", "all metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
     let mut lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
     lacking.extend(missing_blocks::lost(observation));
@@ -430,6 +437,9 @@ fn next_step(seen: &Seen<'_>, id: NodeId, fault: Fault) -> Option<String> {
         Fault::Database(DatabaseFault::Damaged) => {
             "check its metadata disk. If the errors persist and no other node has a fault, stop it and run `garage-holdfast \
              replace` with its address, which lists the steps for lost metadata"
+        }
+        Fault::Disk(_) => {
+            "check its data disk and its log. If the disk has failed, stop it and run `garage-holdfast replace` with its address"
         }
         Fault::LacksBlocks(_) => missing_blocks::LIST,
         Fault::JustStarted | Fault::SpaceUnknown(_) | Fault::Silent => return None,

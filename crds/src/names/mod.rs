@@ -185,6 +185,8 @@ pub mod annotation {
         keys! {
             /// JSON: the member and the claim that used this kept volume, and when the claim was replaced.
             KEPT_FOR = "kept-for";
+            /// The token of the rebuild that is about to copy this volume.
+            COPIED_BY = "copied-by";
         }
     }
 

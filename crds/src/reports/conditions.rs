@@ -209,6 +209,20 @@ reasons! {
         FederationVerified,
         /// Every gateway gives right answers, and no role of a former one is left.
         GatewaysReady,
+        /// No volume of a running member has failed.
+        DisksHealthy,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::DisksHealthy`].
+    DisksReason {
+        /// True.
+        Tested,
+        /// False: the message names each volume.
+        DiskFailed,
+        /// Unknown: the volumes of a running member are not tested.
+        NotTested,
     }
 }
 
@@ -568,6 +582,8 @@ reasons! {
         WaitingForLayoutSync,
         /// False: a layout change waits for the blocks of an earlier one.
         WaitingForData,
+        /// False: some nodes still run in the Pods of the StatefulSet from which the site is moving in.
+        MovingIn,
         /// False: an older Pod of the pool is still there.
         WaitingForPreviousNodeLocalPoolPod,
         /// False: two records of an identity differ, or a pin contradicts a disk.
@@ -688,6 +704,8 @@ reasons! {
         PartitionsBelowQuorum,
         /// True (bad): half of all nodes with a role are down, or more.
         NoMajority,
+        /// True (bad): too many members have a full or failed disk.
+        DisksRefuseWrites,
         /// False (good).
         AllPartitionsQuorate,
         /// Unknown: the Admin API did not answer.

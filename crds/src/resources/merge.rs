@@ -56,6 +56,7 @@ const FIELDS: &[(&str, &str, Owner)] = &[
     ("/properties/status", "catchUp", Owner::Us),
     ("/properties/status", "lastEdit", Owner::Us),
     ("/properties/spec", "catchUp", Owner::Us),
+    ("/properties/spec", "diskWatch", Owner::Us),
     ("/properties/spec/properties/replication", "allowSharedNodes", Owner::Us),
     ("/properties/spec/properties/network/properties/service", "exposeAdmin", Owner::Us),
     ("/properties/spec", "updateStrategy", Owner::Both),

@@ -136,6 +136,9 @@ pub(crate) struct GarageClusterSpec {
     /// What ends the waits after an outage and in a proof. A value that this release does not know shortens no wait.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "lenient::unknown_as_none")]
     pub catch_up: Option<CatchUp>,
+    /// The container that tests the volumes of each storage member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_watch: Option<super::spec::DiskWatch>,
 }
 
 /// `spec.storage`: volumes of the flat tier.

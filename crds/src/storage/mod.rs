@@ -6,3 +6,4 @@ pub mod disks;
 pub mod fsync;
 pub mod placement;
 pub mod start;
+pub mod watch;

@@ -338,6 +338,8 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
     let running = cluster.running.as_ref();
     let Some(why) = of_spec.or_else(|| running?.needs_every_node(mode)) else { return Ok(()) };
     let next = match cluster.remedies().permit(Remedy::Rescue) {
+        // U11: the reconciler stops a running member only for the copy of its volumes.
+        _ if acknowledge.new.is_some() && cluster.rebuild_progress.copies => return Ok(()),
         true if acknowledge.new.is_some() => return Ok(()),
         true => {
             "if the member is already down, use kubectl holdfast hold --unverified; if it is running, stop the clients and \

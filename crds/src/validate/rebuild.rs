@@ -23,6 +23,8 @@ pub struct Progress {
     pub(super) completed_token: Option<String>,
     pub(super) has_turn: bool,
     pub(super) is_partial: bool,
+    /// U11: it copies volumes, and is not complete.
+    pub(super) copies: bool,
 }
 
 impl ClusterView<'_> {
@@ -119,8 +121,13 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
                 || state.is_requested && record.is_none_or(|it| it.remaining.contains(&member.to_string()))
         })
     });
+    let copies = if set.is_some() && !state.has_turn {
+        !cluster.full_disks().is_empty()
+    } else {
+        cluster.copies_volumes()
+    };
     let mut checked =
-        check::possible(cluster, affected, Target { engine: &new.engine, group: group.as_ref() });
+        check::possible(cluster, affected, Target { engine: &new.engine, group: group.as_ref(), copies });
     if set.is_some() && !state.has_turn {
         let open = operations::open(old, new, REBUILD);
         checked = checked
@@ -133,7 +140,10 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
          it with `kubectl holdfast rebuild -n {} {}`",
         new.namespace, new.name
     );
-    Ok(set.map(|_| REQUEST.warn(warning)).into_iter().collect())
+    let downtime = (copies && !new.remedies().permit(Remedy::Hold)).then(|| {
+        format!("{REBUILD}: a disk is full, so each member is stopped while its volumes are copied, and clients get errors meanwhile")
+    });
+    Ok([warning].into_iter().chain(downtime).filter(|_| set.is_some()).map(|it| REQUEST.warn(it)).collect())
 }
 
 /// Whether a rebuild permits that the GarageNode with this name gets another storage class or a smaller size. If the site is not

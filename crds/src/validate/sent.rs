@@ -179,11 +179,13 @@ struct RebuildStatus {
     completed_at: Option<IgnoredAny>,
     current: Option<IgnoredAny>,
     remaining: Option<Vec<IgnoredAny>>,
+    copies: Option<bool>,
 }
 
 impl From<RebuildStatus> for RebuildProgress {
     fn from(status: RebuildStatus) -> Self {
         Self {
+            copies: status.copies == Some(true) && status.completed_at.is_none(),
             completed_token: status.completed_at.and(status.request_token),
             has_turn: status.current.is_some(),
             is_partial: status.remaining.is_some_and(|members| !members.is_empty()),

@@ -79,8 +79,10 @@ pub enum Action {
     Retain(String),
     /// Copies the record of a kept volume to the volume, where it outlives the GarageCluster.
     Mark(String, Box<KeptRecord>),
-    /// Lets the next claim with the name of its last one bind the volume with this name and UID.
-    Reserve(String, Option<String>),
+    /// Lets only the next claim with the last name bind the volume with this name and UID.
+    Reserve(String, Option<String>, String),
+    /// Records on this volume the token of the rebuild that is about to copy it.
+    Announce(String, String),
     /// Declares this Node off, unless it has changed since it was read.
     Taint(Box<Node>),
     /// Creates this claim in the site's namespace.
@@ -197,7 +199,7 @@ impl Action {
             | Self::Annotate { target, .. }
             | Self::Delete { target, .. } => target.clone(),
             Self::Event(event) => event.regarding.clone(),
-            Self::Retain(name) | Self::Mark(name, _) | Self::Reserve(name, _) => {
+            Self::Retain(name) | Self::Mark(name, _) | Self::Reserve(name, ..) | Self::Announce(name, _) => {
                 named(Kind::PersistentVolume, name.clone())
             }
             Self::Taint(node) => named(Kind::Node, node.name_any()),
@@ -232,7 +234,10 @@ impl Action {
             Self::Annotate { .. } => ("patch", format!("{target} to store its next step")),
             Self::Retain(_) => ("patch", format!("{target} to have the reclaim policy Retain")),
             Self::Mark(..) => ("patch", format!("{target} to mark it as kept")),
-            Self::Reserve(..) => ("patch", format!("{target} to remove spec.claimRef.uid")),
+            Self::Reserve(.., claim) => {
+                ("patch", format!("{target} to remove spec.claimRef.uid, and name the claim {claim} there"))
+            }
+            Self::Announce(..) => ("patch", format!("{target}, as its copy will need several times")),
             Self::Taint(_) => ("patch", format!("{target} to have the taint {OUT_OF_SERVICE_TAINT}")),
             Self::MergeStatus { .. } => ("status", format!("of {target}")),
             Self::KeepAnnotations { .. } => ("keep", format!("annotations of {target}")),

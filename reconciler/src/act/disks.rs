@@ -1,5 +1,6 @@
 //! The writes of a disk replacement. The plugin makes those that the operator may not, with the user's credentials (H51).
 
+use holdfast_crds::names::annotation::volume::COPIED_BY;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 use holdfast_crds::names::label::PROTECTED_BY;
 use holdfast_crds::operations::replace_disk::RETAIN;
@@ -60,9 +61,10 @@ async fn write(client: &Client, manager: &str, target: &Target, action: &Action)
             return if is_retained { Ok(()) } else { Err(denied(target, NOT_RETAINED)) };
         }
         Action::Mark(_, record) => record.patch(),
-        Action::Reserve(_, uid) => {
-            json!({"metadata": {"uid": uid}, "spec": {"claimRef": {"uid": null, "resourceVersion": null}}})
+        Action::Reserve(_, uid, claim) => {
+            json!({"metadata": {"uid": uid}, "spec": {"claimRef": {"name": claim, "uid": null, "resourceVersion": null}}})
         }
+        Action::Announce(_, token) => json!({"metadata": {"annotations": {COPIED_BY: token}}}),
         Action::Taint(node) => {
             let taints =
                 node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).map(|taint| json!(taint));

@@ -1,8 +1,9 @@
 //! The Events of a reconcile. Each follows from a difference between the stored status and the next one.
 
 use holdfast_crds::reports::conditions::{
-    Condition, ConditionType, FactorReason, OldTokenReason, PoolsReason, RolloutReason,
+    Condition, ConditionType, DisksReason, FactorReason, OldTokenReason, PoolsReason, RolloutReason,
 };
+use holdfast_crds::reports::details::FailedDisk;
 use holdfast_crds::reports::explain::{Urgency, explain};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::text::units::count;
@@ -10,6 +11,7 @@ use holdfast_crds::text::units::count;
 use super::{Input, Plans};
 use crate::act::{Action, Event};
 use crate::node_names::Places;
+use crate::site::report::disks;
 use crate::status::NextStatus;
 
 /// The conditions that get an Event for each new reason, and how the reason of that Event begins.
@@ -65,6 +67,13 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, next: &NextStatus, plac
             &format!("Factor{}", reason.as_str()),
             message,
         );
+    }
+    let is_new = |disk: &FailedDisk| !cluster.failed_disks().contains(disk);
+    for of_member in super::status::failed_disks(input)
+        .chunk_by(|a, b| a.member == b.member)
+        .filter(|it| it.iter().any(is_new))
+    {
+        add(true, DisksReason::DiskFailed.as_str(), &disks::describe(cluster, of_member));
     }
     // Without a stored record, as under a CRD that prunes it, the same blocks would be reported in every reconcile.
     for known in cluster.status.iter().flat_map(|status| &status.member_health) {

@@ -4,11 +4,11 @@ use holdfast_crds::operations::gateways::State;
 use holdfast_crds::operations::operation::Activity;
 use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::reports::conditions::{
-    Condition, ConditionType, ContentReason, DisruptionReason, FederationReason, FullyReplicatedReason,
-    GatewayReason, OF_THE_FULL_OPERATOR, OutOfServiceReason, PoolsReason, ReadyReason, RebuildReason,
-    ReplaceDiskReason,
+    Condition, ConditionType, ContentReason, DisksReason, DisruptionReason, FederationReason,
+    FullyReplicatedReason, GatewayReason, OF_THE_FULL_OPERATOR, OutOfServiceReason, PoolsReason, ReadyReason,
+    RebuildReason, ReplaceDiskReason,
 };
-use holdfast_crds::reports::details::Details;
+use holdfast_crds::reports::details::{Details, FailedDisk};
 
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ use super::last_edit::LastEdit;
 use super::{Input, Plans};
 use crate::node_names::Places;
 use crate::operations::federation;
-use crate::site::report::unsupported;
+use crate::site::report::{disks, unsupported};
 use crate::status::NextStatus;
 
 /// The conditions of garage-operator whose subjects `FederationReady` has taken over.
@@ -65,11 +65,22 @@ pub(super) fn render(
     }
     next.fields.details = Some(Details {
         warnings: plans.site.details.warnings.iter().map(|it| places.name(it)).collect(),
+        failed_disks: failed_disks(input).to_vec(),
+        full_disks: disks::full(input.observation),
         proof_summary: proof_summary.map(|it| places.name(&it)),
         disk_replacement: decided.map_or(input.cluster().disk_progress(), |it| it.progress.as_ref()).cloned(),
         ..plans.site.details.clone()
     });
     next
+}
+
+/// Without the Pods, the findings stay as they are.
+pub(super) fn failed_disks<'a>(input: &Input<'a>) -> &'a [FailedDisk] {
+    if input.view().unread.is_some() {
+        input.cluster().failed_disks()
+    } else {
+        &input.observation.garage.disks.failed
+    }
 }
 
 /// N164: `Ready` of a site for which no member was planned, such as one with an invalid spec.
@@ -152,6 +163,12 @@ fn conditions(input: &Input<'_>, plans: &Plans, disk: Option<&DiskPlan>, next: &
     next.set_or_remove(ConditionType::ReplicationFactorRaised, plans.factor.condition.clone());
     next.set_or_remove(ConditionType::MemberRemoved, plans.removal.condition.clone());
     next.set_or_remove(ConditionType::DisruptionAllowed, plans.verdicts.machine.clone());
+    if input.view().unread.is_none() {
+        next.set_or_remove(ConditionType::DisksHealthy, disks::condition(input.observation));
+    } else {
+        let mut unknown = unwatched(&input.stored["status"], input.view().why_unread()).conditions;
+        next.conditions.extend(unknown.remove_entry(ConditionType::DisksHealthy.as_str()));
+    }
     next.set_or_remove(ConditionType::OldTokenAccepted, old_token);
     next.set_or_remove(ConditionType::FederationReady, federation.map(|it| it.ready.clone()));
     next.set_or_remove(ConditionType::FederationVerified, federation.map(|it| it.verified.clone()));
@@ -279,6 +296,11 @@ pub(crate) fn unwatched(status: &Value, why: &str) -> NextStatus {
         ConditionType::ContentVerified,
         ContentReason::NotObserved.as_str(),
         format!("the content cannot be observed: {why}"),
+    );
+    unknown(
+        ConditionType::DisksHealthy,
+        DisksReason::NotTested.as_str(),
+        format!("the volumes cannot be observed: {why}"),
     );
     for kind in [ConditionType::FederationReady, ConditionType::FederationVerified] {
         unknown(

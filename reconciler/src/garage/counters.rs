@@ -24,6 +24,9 @@ pub struct Counters {
     pub(crate) has_references: bool,
     /// Changes of keys, buckets, aliases and tokens, and the rows of these that a peer has sent because its own differ.
     pub(crate) key_changes: u64,
+    /// The attempts to store a block, and the bytes that they have written.
+    pub(crate) block_writes: u64,
+    pub(crate) bytes_written: u64,
     /// Writes that a peer has answered with an error.
     pub(crate) refused: ByPeer,
     /// Writes and syncs of the [`SHARDED_TABLES`] that failed without a timeout.
@@ -52,6 +55,8 @@ impl Counters {
             match name {
                 "block_resync_queue_length" => queued = Some(sample(line)?.value),
                 "block_resync_errored_blocks" => errored = Some(sample(line)?.value),
+                "block_write_duration_count" => all.block_writes = sample(line)?.value,
+                "block_bytes_written" => all.bytes_written = sample(line)?.value,
                 "table_size" => rows.extend([sample(line).map(|it| (it.table, it.value))?]),
                 "table_internal_update_counter" | "table_sync_items_received" => {
                     all.count_rows(&sample(line)?);

@@ -8,7 +8,7 @@ const LONGEST: usize = 200;
 const SECRET: usize = 24;
 
 /// One short line of printable ASCII, without anything that has the form of a secret.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let is_of_a_secret = |c: char| c.is_ascii_alphanumeric() || "+/=_-".contains(c);
     let mut clean = String::new();
     for part in text.split_inclusive(|c| !is_of_a_secret(c)) {

@@ -33,13 +33,14 @@ pub(crate) use client::Multi;
 #[cfg(test)]
 pub(crate) use client::PreviewRefusal;
 pub use client::{Client, Deadlines, Http, NodeInfo, Nodes, Preview, is_saving, saved};
-pub(crate) use client::{Dialed, Snapshot};
+pub(crate) use client::{Dialed, Snapshot, Watcher};
 pub(crate) use counters::SHARDED_TABLES;
 pub use counters::{Counters, Pages};
 pub(crate) use database::FULL_TABLES;
 pub use database::{Database, TableSizes};
 pub(crate) use error::silence_phrase;
 pub use error::{Error, StatusKind, TlsError};
+pub(crate) use error_text::printable;
 pub(crate) use known::are_known_workers;
 pub use known::is_known_page;
 pub(crate) use metrics::FailedCalls;

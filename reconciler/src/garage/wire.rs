@@ -17,7 +17,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::per_node::NodeInfo;
 pub(crate) use self::per_node::{
-    block_errors, is_snapshot_locked, missing_hashes, multi, node_info, variable_set, variables, workers,
+    block_errors, is_snapshot_locked, knows_block, missing_hashes, multi, node_info, variable_set, variables,
+    workers,
 };
 use super::answers::{
     Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState, Partition, Role,

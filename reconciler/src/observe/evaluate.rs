@@ -308,7 +308,7 @@ pub(crate) fn has_room(partition: Partition) -> bool {
 }
 
 /// The free space, in bytes, below which a file system of this size counts as full.
-pub(crate) fn min_free_space(total: u64) -> u64 {
+pub fn min_free_space(total: u64) -> u64 {
     (total / 100).max(MIN_FREE_BYTES).min(total / 4)
 }
 

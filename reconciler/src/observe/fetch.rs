@@ -172,6 +172,7 @@ pub(crate) async fn observe_with_gateways(
                 oldest_bucket,
                 other_sites: super::OtherSites::NONE,
                 transit: None,
+                disks: super::disks::Disks::NONE,
                 calls: 0,
             }
         }

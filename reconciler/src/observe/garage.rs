@@ -53,6 +53,8 @@ pub struct GarageView {
     pub other_sites: super::OtherSites,
     /// The blocks in transit after a layout change; `None` where nobody follows them.
     pub transit: Option<super::Transit>,
+    /// What else is known of the members' disks.
+    pub disks: super::disks::Disks,
     /// The number of Admin API calls in this reconcile. It does not grow with the number of nodes.
     pub calls: u32,
 }
@@ -82,6 +84,7 @@ impl GarageView {
             oldest_bucket: None,
             other_sites: super::OtherSites::NONE,
             transit: None,
+            disks: super::disks::Disks::NONE,
             calls: 0,
         }
     }

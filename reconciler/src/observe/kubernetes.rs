@@ -1,11 +1,13 @@
 //! The Kubernetes half of an observation.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use holdfast_crds::names::label;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::storage::watch;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodSpec, Secret, Service};
@@ -117,9 +119,25 @@ pub(crate) fn started_at(pod: &Pod) -> Option<Timestamp> {
 
 /// A named port of the `garage` container. A Pod keeps its ports until it is replaced, whatever the spec says.
 pub(crate) fn container_port(pod: &Pod, name: &str) -> Option<u16> {
-    let garage = pod.spec.as_ref()?.containers.iter().find(|container| container.name == "garage")?;
-    let port = garage.ports.iter().flatten().find(|port| port.name.as_deref() == Some(name))?;
+    port_of(pod, "garage", name)
+}
+
+fn port_of(pod: &Pod, container: &str, name: &str) -> Option<u16> {
+    let container = pod.spec.as_ref()?.containers.iter().find(|it| it.name == container)?;
+    let port = container.ports.iter().flatten().find(|port| port.name.as_deref() == Some(name))?;
     u16::try_from(port.container_port).ok()
+}
+
+/// Where the disk watcher of a Pod listens, if it has one and an address.
+pub(crate) fn watcher_address(pod: &Pod) -> Option<SocketAddr> {
+    let address = pod.status.as_ref()?.pod_ip.as_deref()?.parse().ok()?;
+    Some(SocketAddr::new(address, port_of(pod, watch::CONTAINER, watch::PORT_NAME)?))
+}
+
+/// N210: whether the disk watcher is the only container of a Pod that is not ready.
+pub(crate) fn lacks_only_watcher(pod: &Pod) -> bool {
+    let all = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    all.filter(|it| !it.ready).map(|it| it.name.as_str()).eq([watch::CONTAINER]) && started_at(pod).is_some()
 }
 
 /// Whether the Pod's condition `Ready` is True, which it can still be while the Pod terminates.

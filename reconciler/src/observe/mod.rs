@@ -4,6 +4,7 @@
 //! answer.
 
 pub mod databases;
+pub mod disks;
 pub mod evaluate;
 mod failed_reads;
 pub(crate) mod fetch;

@@ -8,6 +8,7 @@ use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
 use holdfast_crds::operations::operation::{Kind, Start};
 use holdfast_crds::operations::removal::{Removal, RemovalPhase};
+use holdfast_crds::operations::rpc_secret::RpcSecretPhase;
 use holdfast_crds::operations::schedule::Plan;
 use holdfast_crds::operations::transit::BlockTransit;
 use holdfast_crds::reports::conditions::ConditionType;
@@ -32,7 +33,7 @@ use holdfast_crds::reports::status::{Phase, Trigger};
 pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     let cluster = &view.cluster;
     let spec = &cluster.spec;
-    let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
+
     let awaits_version = cluster
         .block_transit()
         .filter(|it| it.pauses_proof())
@@ -69,13 +70,9 @@ pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             })
             .and_then(|it| it.node_id),
         accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
-        replication_factor: usize::try_from(
-            // X12: until the new copies are proven, one member's loss counts as it did under the old factor.
-            (cluster.factor_change_under_way().map(|change| change.from.into()))
-                .or(running.map(|config| config.replication_factor))
-                .unwrap_or(spec.replication_factor().into()),
-        )
-        .ok(),
+        replication_factor: copies(cluster),
+        is_restarting: cluster.renewed_member().is_some()
+            || cluster.rpc_secret_change().is_some_and(|it| it.phase != RpcSecretPhase::Completed),
         rpc_timeout: (spec.network.as_ref())
             .and_then(|network| network.rpc_timeout.as_ref()?.duration().ok())
             .max(rpc_timeout::above_default(cluster).map(|it| Duration::from_secs(it.unsigned_abs()))),
@@ -100,6 +97,15 @@ pub(crate) fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
         alone: false,
         condition: previous(cluster),
     }
+}
+
+/// The replication factor. X12: until the new copies are proven, one member's loss counts as it did under the old one.
+pub(crate) fn copies(cluster: &GarageCluster) -> Option<usize> {
+    let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
+    let factor = (cluster.factor_change_under_way().map(|change| change.from.into()))
+        .or(running.map(|config| config.replication_factor))
+        .unwrap_or(cluster.spec.replication_factor().into());
+    usize::try_from(factor).ok()
 }
 
 /// F17, D15: the proof that the disk replacement or the removal of another site waits for, unless this site has or runs one that will do.

@@ -57,6 +57,8 @@ pub struct Memory {
     pub seen: resources::clients::Seen,
     /// Each node's client request counters at an earlier observation.
     pub requests: BTreeMap<NodeId, Requests>,
+    /// What the counters of a process are compared with. Without it, a node that refuses writes is named one reconcile later.
+    pub(crate) writes: members::disk_watch::Baselines,
     /// The claims that the API server refused to expand, by name.
     pub unexpanded: BTreeMap<String, Expansion>,
     /// What Garage knows of the site's past.

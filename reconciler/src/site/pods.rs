@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTe
 use kube::ResourceExt as _;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
-use crate::observe::kubernetes::has_ready_condition;
+use crate::observe::kubernetes::{has_ready_condition, lacks_only_watcher};
 
 /// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
 pub(crate) fn target_node(pod: &Pod) -> Option<&str> {
@@ -183,9 +183,9 @@ pub(crate) fn unschedulable(pod: &Pod) -> Option<&str> {
     Some(refusal.message.as_deref().unwrap_or_default())
 }
 
-/// Whether Kubernetes counts the Pod as ready.
+/// Whether Kubernetes counts the Pod as ready, or would without its disk watcher.
 pub(crate) fn is_ready(pod: &Pod) -> bool {
-    pod.metadata.deletion_timestamp.is_none() && has_ready_condition(pod)
+    pod.metadata.deletion_timestamp.is_none() && (has_ready_condition(pod) || lacks_only_watcher(pod))
 }
 
 /// Environment variable and volume of the admin token, and of the metrics token.

@@ -36,7 +36,12 @@ impl Program {
     pub(crate) fn run(self, task: &Task, folder: &Path) -> Result<String, String> {
         let (is_done, is_refused, console) = if self == Self::Own {
             let mut lines = Vec::new();
-            let result = garage_holdfast::disks::run(task, Timestamp::now(), &mut lines);
+            let result = garage_holdfast::disks::run(
+                task,
+                Timestamp::now(),
+                &garage_holdfast::disks::Progress::default(),
+                &mut lines,
+            );
             lines.extend(result.as_ref().err().map(ToString::to_string));
             let is_done = result.is_ok();
             (

@@ -3,10 +3,13 @@
 use holdfast_crds::operations::factor::FactorPhase;
 use holdfast_crds::operations::gateways;
 use holdfast_crds::operations::operation::{Activity, Kind};
+use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::operations::rpc_secret::RpcSecretPhase;
-use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
+use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, PoolsReason, QuorumReason};
+use holdfast_crds::reports::details::{DiskFault, FailedDisk};
 use holdfast_crds::reports::explain::Urgency;
 use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_crds::resources::node::GarageNode;
 
 use holdfast_reconciler::site_requests::notice::{Notice, Reason};
 use holdfast_terminal::style::span;
@@ -16,6 +19,7 @@ use crate::report::{Condition, Report};
 use crate::verdict;
 
 const NONE_READY: &str = "no member of this site is ready";
+const NOT_CHECKED: &str = "not checked";
 const UNREPORTED: &str = "the operator has not reported this for the current spec";
 
 /// The answer to one question.
@@ -101,6 +105,20 @@ impl<'a> Overview<'a> {
         self.report.service.as_ref().filter(|it| it.is_off()).map(NodeLocalService::member)
     }
 
+    /// The members whose Garage still runs in the Pod of another StatefulSet.
+    pub(super) fn in_old_pods(&self) -> &[String] {
+        let is_unready =
+            self.current(ConditionType::NodeLocalPoolsReady).is_some_and(|it| it.status != "True");
+        self.site.cluster.details().filter(|_| is_unready).map_or(&[], |it| &it.in_old_pods)
+    }
+
+    /// How many members have moved in, and how many there are, until all have.
+    pub(super) fn moving_in(&self) -> Option<(usize, usize)> {
+        let (left, all) =
+            (self.in_old_pods().len(), self.site.members().filter_map(GarageNode::member).count());
+        (left > 0).then(|| (all.saturating_sub(left), all))
+    }
+
     /// Why the quorum and the state of the members are not being updated.
     pub(super) fn unobserved(&self) -> Option<&str> {
         let unread = self
@@ -118,6 +136,7 @@ impl<'a> Overview<'a> {
         let is_seen = self.current(ConditionType::NodeLocalPoolsReady).is_some_and(|it| it.status == "False");
         is_seen
             && self.doubt.is_none()
+            && self.moving_in().is_none()
             && cluster.status.as_ref().is_some_and(|it| {
                 it.observed_generation == cluster.metadata.generation && it.ready_replicas == Some(0)
             })
@@ -136,6 +155,9 @@ impl<'a> Overview<'a> {
     pub(super) fn served(&self) -> Answer {
         if let Some(doubt) = self.doubt {
             return unknown(doubt.why);
+        }
+        if self.moving_in().is_some_and(|(moved, _)| moved == 0) {
+            return unknown("the old Pods serve them, which the operator does not observe");
         }
         let outage = || self.is_down().then(|| no(NONE_READY));
         if let Some(answer) = self.downtime().or_else(outage).or_else(|| self.unobserved().map(unknown)) {
@@ -184,6 +206,15 @@ impl<'a> Overview<'a> {
     fn own_storage(&self) -> Answer {
         match self.current(ConditionType::QuorumAtRisk) {
             Some(it) if it.status == "False" => {}
+            Some(it) if it.reason == QuorumReason::DisksRefuseWrites.as_str() => {
+                let is_readable = |it: &FailedDisk| it.fault == DiskFault::ReadOnly;
+                let word = if self.site.cluster.failed_disks().iter().all(is_readable) {
+                    "reads only"
+                } else {
+                    "partly"
+                };
+                return Answer { word, ..no(&it.message) };
+            }
             Some(it) if it.status == "True" => return no(&it.message),
             Some(it) => return unknown(&it.message),
             None if self.report.phase.as_deref() == Some("Pending") => {
@@ -204,7 +235,14 @@ impl<'a> Overview<'a> {
             .with_reason(ConditionType::NodeLocalPoolsReady, PoolsReason::MemberFails.as_str())
             .is_some()
         {
-            partly("a member returns errors")
+            // The others answer in place of a member whose disk has failed.
+            let failing = self.site.cluster.details().map_or(&[][..], |it| &it.failing_members);
+            let has_failed_disk =
+                |member: &String| self.site.cluster.failed_disks().iter().any(|it| it.member == *member);
+            match failing {
+                [member] if has_failed_disk(member) => yes(format!("by the members other than {member}")),
+                _ => partly("a member returns errors"),
+            }
         } else if self.site.notices.iter().any(|it| it.reason == Reason::NodeDown)
             && i64::try_from(down).is_ok_and(|down| down > all - up)
         {
@@ -221,8 +259,17 @@ impl<'a> Overview<'a> {
         if self.site.cluster.spec.has_remote_storage() {
             return unknown("it stores no data; ask the site that has the storage");
         }
+        if let Some(disk) = self.site.cluster.failed_disks().first() {
+            return no(format!("a copy is missing, because {disk}"));
+        }
+        if self.moving_in().is_some() {
+            return Answer { word: NOT_CHECKED, ..unknown("request a proof after the move") };
+        }
         let Some(proof) = self.current(ConditionType::FullyReplicated) else { return unknown(UNREPORTED) };
-        let not_yet = |why: &str| Answer { urgency: Urgency::Waiting, ..no(why) };
+        let not_yet = |why: &str| match self.missing_copies() {
+            Some(what) => Answer { urgency: Urgency::Waiting, ..no(format!("{what}; {why}")) },
+            None => Answer { word: NOT_CHECKED, ..unknown(format!("{why}; nothing is known to be missing")) },
+        };
         let summary = self.site.cluster.details().and_then(|it| it.proof_summary.as_deref());
         let cause = summary.unwrap_or(&proof.message);
         match proof.status.as_str() {
@@ -235,6 +282,33 @@ impl<'a> Overview<'a> {
             _ if proof.reason == FullyReplicatedReason::NotVerified.as_str() => not_yet(cause),
             _ => unknown(cause),
         }
+    }
+
+    /// P56: what shows that some data has fewer copies than it should, without a valid proof.
+    fn missing_copies(&self) -> Option<&'static str> {
+        let cluster = &self.site.cluster;
+        let (status, proof) = (cluster.status.as_ref()?, cluster.verification());
+        let is_refilled = cluster
+            .service()
+            .is_some_and(|it| it.replacement.is_some() && it.phase_started_at > cluster.verified_at())
+            || cluster.disk_replacement().is_some_and(|it| {
+                it.step > Step::Hold && !it.copies && it.successor.is_none() && !it.is_over(cluster)
+            });
+        let has_missed = proof.and_then(|it| it.evidence.as_ref()?.missed_writes_node_id).is_some();
+        let signs = [
+            (status.block_errors.is_some_and(|it| it > 0), "a copy is missing"),
+            (
+                status.health.as_ref().is_some_and(|it| it.storage_nodes_ok < it.storage_nodes)
+                    || self.held().is_some(),
+                "a copy is unavailable",
+            ),
+            (
+                is_refilled || cluster.factor_change_under_way().is_some(),
+                "a copy is missing until the refill ends",
+            ),
+            (has_missed || !cluster.full_disks().is_empty(), "a member may have missed writes"),
+        ];
+        signs.into_iter().find_map(|(shows, what)| shows.then_some(what))
     }
 
     fn proven(&self, proof: &Condition) -> Answer {
@@ -276,7 +350,8 @@ impl<'a> Overview<'a> {
 
     /// One line for each open operation.
     pub(super) fn running(&self) -> impl Iterator<Item = String> {
-        self.operations().map(|it| {
+        let moving = self.moving_in().map(|(moved, all)| format!("moving in: {moved} of {all} members"));
+        moving.into_iter().chain(self.operations().map(|it| {
             if self.doubt.is_some() {
                 return format!("unknown; last reported: {}", it.what);
             }
@@ -292,6 +367,6 @@ impl<'a> Overview<'a> {
                 progress.map_or(it.what.as_str(), |own| self.progress(own)),
                 age.unwrap_or_default()
             )
-        })
+        }))
     }
 }

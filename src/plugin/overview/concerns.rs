@@ -74,6 +74,9 @@ pub(super) fn next(facts: &Overview<'_>, concerns: &[Concern]) -> String {
             .first()
             .map(|_| "Do not touch the disk until the operator has processed the request."),
         of(Act).next().map(|_| "Resolve what 'Needs you' lists, from the top."),
+        facts.moving_in().map(
+            |_| "Run `kubectl holdfast migrate --statefulset NAME`, which prints the next step of the move.",
+        ),
         facts.operations().find_map(|it| facts.condition_of(it)?.next.as_deref()),
         step(Waiting),
         facts.operations().next().map(|_| "Wait for the operation that is running."),
@@ -89,7 +92,12 @@ fn of_conditions(facts: &Overview<'_>) -> Vec<Concern> {
     let mut conditions: Vec<&Condition> = facts.report.conditions.iter().collect();
     conditions.sort_by_key(|c| {
         let is_outage = c.kind == ConditionType::QuorumAtRisk.as_str() && c.status == "True";
-        (!is_outage, !is_own(c), c.kind != ConditionType::NodeLocalPoolsReady.as_str())
+        (
+            !is_outage,
+            !is_own(c),
+            c.kind != ConditionType::DisksHealthy.as_str() || c.status != "False",
+            c.kind != ConditionType::NodeLocalPoolsReady.as_str(),
+        )
     });
     let concern = |c: &Condition| {
         // A reason of another release is shown, and a condition of another program is not.
@@ -118,6 +126,16 @@ fn is_told_elsewhere(facts: &Overview<'_>, c: &Condition, urgency: Urgency, is_o
     let is = |kind: ConditionType| c.kind == kind.as_str();
     let is_withdrawn = c.status == "True" && PERMISSIONS.into_iter().any(is);
     if urgency == Good || c.is_step_of_replacement || is_withdrawn {
+        return true;
+    }
+    let cluster = &facts.site.cluster;
+    let has_failed_disk = |member: &String| cluster.failed_disks().iter().any(|it| it.member == *member);
+    let are_disks = cluster
+        .details()
+        .is_some_and(|it| !it.failing_members.is_empty() && it.failing_members.iter().all(has_failed_disk));
+    // The members that have not moved in are the cause of all that is unknown or waits.
+    let is_of_move = facts.moving_in().is_some() && urgency < Act && !is(NodeLocalPoolsReady);
+    if is(NodeLocalPoolsReady) && are_disks || is_of_move {
         return true;
     }
     let has_cause = facts.current(NodeLocalPoolsReady).is_some_and(|it| it.status != "True")

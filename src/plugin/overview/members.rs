@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use holdfast_crds::reports::explain::Urgency::{Act, Good, Waiting};
+use holdfast_crds::reports::explain::Urgency::{Act, Good, Waiting, Working};
 use holdfast_crds::reports::status::ServicePhase;
 use holdfast_crds::text::units::{count, decimal_size};
 use holdfast_terminal::disks::Space;
@@ -48,6 +48,7 @@ fn member(facts: &Overview<'_>, node: &Node, style: Style) -> [Cell; 6] {
     let name = node.member.clone().or_else(|| node.node_id.map(|id| id.short())).unwrap_or_default();
     let cell = |word: &str, urgency| Cell(word.to_owned(), Some(urgency));
     let state = match (node.connected, node.observed) {
+        _ if facts.in_old_pods().contains(&name) => cell("in its old Pod", Working),
         _ if facts.unobserved().is_some() => unknown(),
         _ if facts.held().as_ref() == Some(&name) => {
             let has_stopped =
@@ -56,6 +57,7 @@ fn member(facts: &Overview<'_>, node: &Node, style: Style) -> [Cell; 6] {
         }
         _ if node.state == State::NoRole => cell(node.state.word(), Waiting),
         (Some(false), _) => cell("down", Act),
+        _ if facts.site.cluster.failed_disks().iter().any(|it| it.member == name) => cell("disk failed", Act),
         (_, Some(true)) => cell("up", Good),
         _ => unknown(),
     };

@@ -165,7 +165,7 @@ impl<'a> Stored<'a> {
             member: Some(record.member.to_string()),
             parent: record.is_rebuild.then_some(Kind::Rebuild),
             step: format!("{:?}", record.step),
-            progress_at: Some(record.step_since),
+            progress_at: Some(record.step_since).max(record.copying_at),
             awaits_proof: matches!(record.step, Step::Verify | Step::Refill)
                 && self.verified_at() <= record.verified_before,
             detail: if record.step == Step::Refill { Detail::Ending } else { self.own_removal() },

@@ -11,7 +11,7 @@ use crate::storage::claims::{Volume, Volumes};
 use crate::text::units::coarse_size;
 
 /// The part of a new volume that the data may fill, in percent. The rest is for the file system and for writes during the rebuild.
-const USABLE_PERCENT: u128 = 90;
+pub(super) const USABLE_PERCENT: u128 = 90;
 
 /// What a rebuild leads to.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +20,8 @@ pub struct Target<'a> {
     pub engine: &'a str,
     /// The volumes of the default group.
     pub group: Option<&'a Volumes>,
+    /// U11: the volumes are copied.
+    pub copies: bool,
 }
 
 /// Checks what does not resolve by waiting. `remaining` are the members that are to be rebuilt.
@@ -36,6 +38,9 @@ pub fn possible<'n>(
     }
     let factor = fit::factor(cluster);
     let remaining: Vec<&GarageNode> = remaining.into_iter().collect();
+    if target.copies {
+        return super::grow::possible(cluster, &remaining, target);
+    }
     if factor < 3 {
         remaining.iter().try_for_each(|node| successor::check(cluster, node)).map_err(|why| {
             format!("with replication factor {factor} the site cannot spare a member, and {why}")
@@ -91,9 +96,9 @@ pub fn idle<'n>(
 
 /// A file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Usage {
-    available: u64,
-    total: u64,
+pub(super) struct Usage {
+    pub(super) available: u64,
+    pub(super) total: u64,
 }
 
 impl Usage {
@@ -105,17 +110,17 @@ impl Usage {
         })
     }
 
-    const fn used(self) -> u64 {
+    pub(super) const fn used(self) -> u64 {
         self.total.saturating_sub(self.available)
     }
 }
 
-fn name(node: &GarageNode) -> String {
+pub(super) fn name(node: &GarageNode) -> String {
     node.member().map_or_default(|member| member.to_string())
 }
 
 /// The metadata and the data file system of a member.
-fn usage(node: &GarageNode) -> (Option<Usage>, Option<Usage>) {
+pub(super) fn usage(node: &GarageNode) -> (Option<Usage>, Option<Usage>) {
     let status = node.status.as_ref();
     (
         Usage::of(status.and_then(|it| it.metadata_partition.as_ref())),

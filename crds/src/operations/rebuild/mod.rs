@@ -1,6 +1,7 @@
 //! The rolling rebuild of a site's members: its request, and its record `status.memberRebuild`.
 
 pub mod check;
+pub mod grow;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +35,9 @@ pub struct MemberRebuild {
     pub progress_at: Option<Time>,
     /// When it completed.
     pub completed_at: Option<Time>,
+    /// It began on a site with a full disk, and copies each member's volumes to larger ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies: bool,
     /// The identities that it replaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_node_ids: Vec<NodeId>,
@@ -59,6 +63,9 @@ pub struct Turn {
     pub node_id: NodeId,
     /// Whether its data claims are replaced too.
     pub replaces_data: bool,
+    /// Whether its metadata claim stays. Only a rebuild that copies has such turns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_metadata: bool,
 }
 
 /// What the rules need to know about the rebuild of a site. Admission and the reconciler derive it alike.
@@ -125,6 +132,20 @@ impl GarageCluster {
         let completed = status.member_rebuild.as_ref().and_then(MemberRebuild::completed_token);
         let none = SpentRequests::default();
         open_token(self.annotation(REBUILD), status.spent_requests.as_ref().unwrap_or(&none), completed)
+    }
+
+    /// U11: whether the requested rebuild, or the turn that is left of one, copies volumes. A new one does if a disk is full.
+    pub fn copies_volumes(&self) -> bool {
+        let token = self.rebuild_token();
+        match self.member_rebuild() {
+            Some(record)
+                if record.current.is_some()
+                    || token.is_some() && record.request_token.as_deref() == token =>
+            {
+                record.copies
+            }
+            _ => token.is_some() && !self.full_disks().is_empty(),
+        }
     }
 
     /// The state of its rolling rebuild.

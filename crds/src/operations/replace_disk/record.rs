@@ -122,6 +122,12 @@ pub struct Record {
     /// Unset if a request on the GarageCluster began it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// U11: the new volumes get the files of the old ones, so the member keeps its identity and needs no refill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies: bool,
+    /// When that copy was last seen running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copying_at: Option<Time>,
 }
 
 mod optional_member {
@@ -187,6 +193,8 @@ impl Record {
             is_reported: false,
             successor: None,
             origin: None,
+            copies: false,
+            copying_at: None,
         };
         record.with_target_of(request)
     }
@@ -363,7 +371,7 @@ impl Record {
 
     /// Whether the member is to come back with a new identity.
     pub fn changes_identity(&self) -> bool {
-        self.new.includes(METADATA)
+        self.new.includes(METADATA) && !self.copies
     }
 
     /// The request that replaces exactly the identity with which the replacement began.
@@ -380,6 +388,7 @@ impl Record {
         let applies = |step: &Step| match step {
             SetAside => !self.swap().is_tied_to_node(),
             Replace => self.changes_identity(),
+            Refill => !self.copies,
             _ => true,
         };
         let all = [Verify, Hold, SetAside, NewDisks, Release, Replace, Refill].into_iter();
@@ -444,6 +453,14 @@ impl GarageCluster {
     pub fn is_replacing_disk(&self) -> bool {
         Record::of(self)
             .map_or(true, |record| record.is_some_and(|it| it.step < Step::Refill || it.step == Step::Cancel))
+    }
+
+    /// U11: whether this member is stopped, or is to be stopped, so that its volumes can be copied.
+    pub fn is_copying(&self, member: &MemberName) -> bool {
+        self.copies_volumes()
+            && self
+                .disk_replacement()
+                .is_some_and(|it| it.copies && it.member == *member && !it.is_over(self))
     }
 
     /// The record of the current or last proof.

@@ -153,6 +153,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::ManagementHandleReady => {
             "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
         }
+        ConditionType::DisksHealthy => {
+            "Whether the volumes of every running member can be written and read, and still have Garage's files. It is absent if no member has a disk watcher and no fault is known."
+        }
         ConditionType::QuorumAtRisk => {
             "True means that a partition has lost its write quorum, or that the keys and buckets of a federation have."
         }
@@ -466,6 +469,9 @@ table! {
             "A member cannot start because one of its claims has no volume, has lost its volume, is being deleted, or is used by another Pod."
             "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass."
             [after_first_layout().needs(Rescue)] "If a volume is lost, run " ("replace-disk" Member) ".";
+        MovingIn False Working
+            "The site is moving in from another StatefulSet, whose Pods still run some of its nodes."
+            "Continue with 'Move in from Garage's Helm chart' in the manual.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
@@ -697,6 +703,9 @@ table! {
         PartitionsBelowQuorum True Act
             "Some partitions have fewer running nodes than a write needs, so client writes fail."
             "Bring the storage nodes back immediately.";
+        DisksRefuseWrites True Act
+            "Uploads fail, because too many members have a full or failed disk."
+            "If disks are full, delete objects or see 'Fix a full disk' in the manual. Otherwise follow DisksHealthy.";
         NoMajority True Act
             "Half of all storage nodes and gateways are down, or more. Objects can be read and written, but keys and buckets cannot be changed, and websites and ListBuckets can fail."
             "Bring the nodes that are down back.";
@@ -1039,6 +1048,16 @@ table! {
         RolledBack False Good
             "The request was withdrawn, and the site has its old factor. The condition is removed after a day.";
     }
+    DisksHealthy {
+        Tested True Good
+            "No volume of a running member has failed.";
+        DiskFailed False Act
+            "A volume fails reads or writes, is read-only, does not answer, or was emptied. Its member misses writes."
+            "Run the command in the message, which replaces that volume. If you can repair the disk instead, request a proof afterwards.";
+        NotTested Unknown Waiting
+            "The volumes of a running member are not tested, so a failure would be noticed only under writes."
+            "If that lasts, follow the message. See 'The disk watcher' in the manual.";
+    }
     ContentVerified {
         Verified True Good
             "Every block was read in the period that the message names. Garage has fetched the corrupt ones again from other members.";
@@ -1072,9 +1091,9 @@ mod tests {
     #![allow(clippy::panic)]
     use super::*;
     use crate::reports::conditions::{
-        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, IgnoredReason,
-        InUseReason, LifecycleReason, PendingReason, PermissionsReason, QuotaReason, RecoveryReason,
-        UnownedKeysReason,
+        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, DisksReason, HandleReason,
+        IgnoredReason, InUseReason, LifecycleReason, PendingReason, PermissionsReason, QuotaReason,
+        RecoveryReason, UnownedKeysReason,
     };
     use crate::reports::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
@@ -1124,6 +1143,7 @@ mod tests {
             GatewaysReady: GatewayReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
+            DisksHealthy: DisksReason;
             ReplicationFactorRaised: FactorReason;
         }
         all

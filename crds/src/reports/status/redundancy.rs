@@ -198,6 +198,8 @@ pub struct Verification {
     pub oldest_scan_at: Option<Time>,
     /// This proof made no progress for a day, so it starts again when it can continue.
     pub expired: Option<bool>,
+    /// True if only restarts by the operator have ended the last proof, so that nothing is known to be missing.
+    pub ended_by_restart: Option<bool>,
     /// The layout version that the proof or baseline applies to.
     pub layout_version: Option<LayoutVersion>,
     /// Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout

@@ -6,6 +6,7 @@
 
 mod catch_up;
 mod config;
+mod disk_watch;
 mod layout;
 mod pod;
 
@@ -17,6 +18,7 @@ pub(crate) use config::{
 pub use config::{
     ConsistencyMode, DatabaseEngine, RefillSpeed, ReplicationSpec, SecretKeyRef, ZoneRedundancyMode,
 };
+pub use disk_watch::DiskWatch;
 pub use layout::{ConnectTo, ConnectToClusterRef, LayoutPolicy, RemoteCluster, SiteRole, UpdateStrategyType};
 pub(crate) use layout::{
     DeletionPolicy, LayoutManagement, MaintenanceSpec, RedundancyVerification, UpdateStrategy, ZoneFrom,

@@ -253,6 +253,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
     let member_name = &spec.member_name;
     let cordoned = member.node_name().filter(|_| member.is_cordoned()).map(str::to_owned);
     let in_use = users::of(view, spec.name()).filter(|_| member.inactive.is_some()).cloned();
+    let is_in_old_pod = in_use.is_some();
     let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
         member.wake_after = startup::grace_left(since, now);
         if member.wake_after.is_some() { before } else { after }
@@ -286,7 +287,9 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     )
                 }
                 (None, Some(why)) if moved_in::expected(view, spec.name()).is_some() => {
-                    waits(format!("{member_name} has not moved in yet: {why}"))
+                    let reason =
+                        if is_in_old_pod { PoolsReason::MovingIn } else { PoolsReason::WaitingForMembers };
+                    Problem::new(reason, format!("{member_name} has not moved in yet: {why}"))
                 }
                 (None, Some(why)) => unavailable(why),
                 (None, None) if member.has_workload => waits(format!("{member_name} has no Pod yet")),

@@ -10,7 +10,7 @@ use super::gateways_read::{self, GatewayReads};
 use super::memory::Memory;
 use super::observation::observe;
 use super::read::Live;
-use super::{Shared, factor_io, ledger_io, replace_disk_io};
+use super::{Shared, disks_io, factor_io, files_io, ledger_io, replace_disk_io};
 use crate::decision::Input;
 use crate::decision::factor::FactorInput;
 use crate::decision::federation::FederationInput;
@@ -46,6 +46,10 @@ impl Reads {
         let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
         let (mut observation, failed, pages) =
             observe(shared, live.cluster.clone(), clock, now, memory).await;
+        if observation.kubernetes.unread.is_none() {
+            Box::pin(disks_io::read(shared, &mut observation, &pages, &mut memory.pool)).await;
+            Box::pin(files_io::read(shared, &mut observation, memory)).await;
+        }
         shared.metrics.observed(&namespace, &name, &observation.garage);
         shared.metrics.members(&namespace, &name, &observation.kubernetes);
         let factor = factor_io::read(shared, &mut observation, memory).await;

@@ -41,6 +41,7 @@ pub(super) struct Memory {
     pub gateways: super::gateways_read::Memory,
     pub monitoring: super::monitoring_io::Memory,
     pub replace_disk: DiskMemory,
+    pub cleared: super::files_io::Cleared,
     pub admission: Option<super::admission_io::Answers>,
 }
 

@@ -26,9 +26,11 @@ use crate::site_objects::caches::{self, ClusterMeta, Wake, Wakes};
 
 mod admission_io;
 
+mod disks_io;
 mod executor;
 mod factor_io;
 mod federation_io;
+mod files_io;
 mod gateways_deletion;
 mod gateways_read;
 mod health_metrics;
@@ -173,8 +175,9 @@ pub async fn run_in(
         memories: Mutex::default(),
     });
     let config = Config::default().concurrency(CONCURRENCY);
-    let reconciles =
-        applier(reconcile, on_error, shared.clone(), clusters.clone(), requests(wakes, clusters), config);
+    let requests =
+        requests(wakes, disks_io::changes(shared.clone(), clusters.clone()).boxed(), clusters.clone());
+    let reconciles = applier(reconcile, on_error, shared.clone(), clusters, requests, config);
     let mut reconciles = std::pin::pin!(reconciles);
     loop {
         tokio::select! {
@@ -199,21 +202,24 @@ pub async fn run_in(
 /// triggers of the initial listing were discarded.
 fn requests(
     wakes: Wakes,
+    polled: impl futures::Stream<Item = Vec<Wake>>,
     clusters: Store<ClusterMeta>,
 ) -> impl futures::Stream<Item = Result<ReconcileRequest<ClusterMeta>, Infallible>> {
     let later = stream::unfold(wakes, |mut wakes| async move { Some((gathered(&mut wakes).await?, wakes)) });
-    stream::once(std::future::ready(vec![Wake::All])).chain(later).flat_map(move |wakes| {
-        let all = || clusters.state().iter().map(|c| ObjectRef::from(&**c)).collect();
-        let one = |wake| match wake {
-            Wake::Cluster(cluster) => Some(cluster.into_kind_unchecked(())),
-            Wake::All => None,
-        };
-        let refs: HashSet<_> = wakes.into_iter().map(one).collect::<Option<_>>().unwrap_or_else(all);
-        stream::iter(
-            refs.into_iter()
-                .map(|obj_ref| Ok(ReconcileRequest { obj_ref, reason: ReconcileReason::Unknown })),
-        )
-    })
+    stream::once(std::future::ready(vec![Wake::All])).chain(stream::select(later, polled)).flat_map(
+        move |wakes| {
+            let all = || clusters.state().iter().map(|c| ObjectRef::from(&**c)).collect();
+            let one = |wake| match wake {
+                Wake::Cluster(cluster) => Some(cluster.into_kind_unchecked(())),
+                Wake::All => None,
+            };
+            let refs: HashSet<_> = wakes.into_iter().map(one).collect::<Option<_>>().unwrap_or_else(all);
+            stream::iter(
+                refs.into_iter()
+                    .map(|obj_ref| Ok(ReconcileRequest { obj_ref, reason: ReconcileReason::Unknown })),
+            )
+        },
+    )
 }
 
 /// The next trigger and those that follow shortly after it. `None` if the channel is closed.

@@ -8,6 +8,7 @@ use holdfast_crds::operations::gateways::{Gateways, State};
 use holdfast_crds::operations::operation::{Activity, Kind};
 use holdfast_crds::operations::rollout::MemberRollout;
 use holdfast_crds::reports::conditions::ConditionStatus;
+use holdfast_crds::reports::details::FailedDisk;
 use holdfast_crds::reports::snapshots::{SnapshotState, Snapshots};
 use holdfast_crds::reports::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
 use holdfast_crds::resources::node::GarageNode;
@@ -46,6 +47,7 @@ pub(super) struct SiteMetrics {
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
     without_room: Option<i64>,
+    failed_disks: Vec<FailedDisk>,
     /// By member.
     snapshots: BTreeMap<String, Snapshots>,
     pub(super) operations: Vec<Activity>,
@@ -59,6 +61,7 @@ impl SiteMetrics {
             self.maintenance.clone_from(&status.node_local_service);
             self.rollout.clone_from(&status.member_rollout);
             self.gateways.clone_from(&status.gateways);
+            self.failed_disks = status.details.as_ref().map_or_default(|it| it.failed_disks.clone());
             let federation = status.federation.as_ref();
             self.turn =
                 federation.and_then(Federation::holder).map(|(site, turn)| (site.zone.clone(), turn.since));
@@ -121,6 +124,7 @@ impl Collector for Sites {
         phases(&mut encoder, &sites)?;
         per_member(&mut encoder, &sites)?;
         operations(&mut encoder, &sites)?;
+        failed_disks(&mut encoder, &sites)?;
         turns(&mut encoder, &sites)?;
         essential_sites(&mut encoder, &sites)?;
         gateways(&mut encoder, &sites)?;
@@ -200,6 +204,11 @@ const PER_SITE: &[(&str, &str, Read)] = &[
         "End of the last completed proof, in seconds since the epoch; kept after the proof becomes \
          invalid; 0 before the first proof",
         |f| Some(f.redundancy.as_ref()?.verification.as_ref()?.verified_at.map_or(0, Time::as_second)),
+    ),
+    (
+        "proof_ended_by_restart",
+        "1 if only restarts by the operator have ended the last proof, otherwise 0",
+        |f| Some((f.redundancy.as_ref()?.verification.as_ref()?.ended_by_restart == Some(true)).into()),
     ),
     ("proof_stage_launches", "Repairs launched for the current stage; at most 3", |f| {
         Some(f.redundancy.as_ref()?.verification.as_ref()?.evidence.as_ref()?.launches.unwrap_or(0).into())
@@ -310,6 +319,26 @@ fn operations(
             let (stage, parent) = (format!("{:?}", it.stage), it.parent.map_or("", Kind::word));
             let labels = labels(site, [("operation", it.kind.word()), ("stage", &stage), ("parent", parent)]);
             metric.encode_family(&labels)?.encode_gauge(&at.as_second())?;
+        }
+    }
+    Ok(())
+}
+
+fn failed_disks(
+    encoder: &mut DescriptorEncoder<'_>,
+    sites: &BTreeMap<Cluster, SiteMetrics>,
+) -> std::fmt::Result {
+    let help = "1 for each volume of a member that has failed; absent otherwise";
+    let mut metric = encoder.encode_descriptor("member_disk_failed", help, None, MetricType::Gauge)?;
+    for (site, metrics) in sites {
+        for it in &metrics.failed_disks {
+            let [member, node, volume, fault] =
+                [&it.member, &it.node, &it.volume, &format!("{:?}", it.fault)].map(|it| escaped(it));
+            let labels = labels(
+                site,
+                [("member", &member), ("kubernetes_node", &node), ("volume", &volume), ("fault", &fault)],
+            );
+            metric.encode_family(&labels)?.encode_gauge(&1_i64)?;
         }
     }
     Ok(())

@@ -113,7 +113,7 @@ fn a_disk_replacement_asks_for_its_trial_and_then_for_its_permissions() {
     answers.disks.machine = Some(Ok(Machine::Ready));
     assert!(matches!(decided(&world, &answers), Err(Need::Disks(_, Read::Trial(_)))));
 
-    let wanted = vec![Action::Reserve("volume".to_owned(), None)];
+    let wanted = vec![Action::Reserve("volume".to_owned(), None, "claim".to_owned())];
     answers.disks.trial = Some(Ok(Some(Next::Do(wanted.clone()))));
     let Err(Need::Permissions(needed)) = decided(&world, &answers) else {
         panic!("no permission is checked")

@@ -6,6 +6,7 @@ mod layout;
 mod node;
 mod saving;
 mod transport;
+mod watcher;
 mod workers;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub(crate) use self::layout::PreviewRefusal;
 pub(crate) use self::node::Snapshot;
 pub use self::saving::{is_saving, saved};
 pub use self::transport::{Deadlines, Http};
+pub(crate) use self::watcher::Watcher;
 pub use super::wire::NodeInfo;
 
 /// How long a call waits for earlier calls to the same process. It covers the five calls of a reconciliation, and limits the

@@ -1,5 +1,6 @@
 //! A node's identity, statistics, metrics, clock and metadata snapshots.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
@@ -52,6 +53,16 @@ impl Client {
         let (path, block) = (format!("GetBlockInfo?node={node}"), serde_json::json!({ "blockHash": hash }));
         let body = self.call(Method::POST, &path, Some(&block), self.http.deadlines.read).await?;
         Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
+    }
+
+    /// The same, but it tells a node that has no reference from one that has not answered, which has no entry.
+    pub(crate) async fn knows_block(
+        &self,
+        nodes: Nodes,
+        hash: &str,
+    ) -> Result<BTreeMap<NodeId, bool>, Error> {
+        let (path, block) = (format!("GetBlockInfo?node={nodes}"), serde_json::json!({ "blockHash": hash }));
+        wire::knows_block(&self.call(Method::POST, &path, Some(&block), self.http.deadlines.read).await?)
     }
 
     /// The rows of the tables that gateways have too, from the same call.

@@ -36,6 +36,15 @@ pub(crate) fn is_snapshot_locked(body: &[u8], node: NodeId) -> Result<bool, Erro
         .any(|(id, text)| id == node.to_string() && text.contains("another snapshot might be in progress")))
 }
 
+/// The answer to `GetBlockInfo`, in which only the text of an error says that a node has no reference to the block.
+pub(crate) fn knows_block(body: &[u8]) -> Result<BTreeMap<NodeId, bool>, Error> {
+    let answer: MultiAnswer<Box<RawValue>> = json(body)?;
+    let lacking = answer.error.0.into_iter().filter(|(_, text)| text.contains("Block not found"));
+    let all =
+        answer.success.0.into_iter().map(|(id, _)| (id, true)).chain(lacking.map(|(id, _)| (id, false)));
+    Ok(all.filter_map(|(id, knows)| Some((id.parse().ok()?, knows))).collect())
+}
+
 fn by_node<V, T>(
     answer: MultiAnswer<V>,
     read: impl Fn(V) -> Option<T>,

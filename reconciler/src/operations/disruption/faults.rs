@@ -4,6 +4,7 @@
 use std::fmt;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::details::DiskFault;
 use holdfast_crds::text::units::decimal_size;
 
 use crate::observe::evaluate::{self, DatabaseFault, Disk, Room};
@@ -20,6 +21,8 @@ pub enum Fault {
     Full(Disk),
     /// The free space of this disk is unknown.
     SpaceUnknown(Disk),
+    /// One of its volumes has failed.
+    Disk(DiskFault),
     /// It runs, but its metadata database fails.
     Database(DatabaseFault),
     /// It does not report its workers or its block errors.
@@ -35,6 +38,7 @@ impl fmt::Display for Fault {
             Self::JustStarted => f.write_str("started only seconds ago"),
             Self::Full(disk) => write!(f, "has no free space in its {disk}"),
             Self::SpaceUnknown(disk) => write!(f, "does not report the free space in its {disk}"),
+            Self::Disk(fault) => write!(f, "has a volume that {}", fault.words()),
             Self::Database(DatabaseFault::Full) => {
                 f.write_str("misses writes because its metadata disk is full")
             }
@@ -96,7 +100,7 @@ pub fn all(facts: &Facts<'_>, id: NodeId) -> Vec<Fault> {
     }
     let database = evaluate::database_fault(facts.garage, facts.core, id).map(Fault::Database);
     let silent = (!facts.reporting(id)).then_some(Fault::Silent);
-    [space(facts, id), database.or(silent), blocks(facts, id)].into_iter().flatten().collect()
+    [disk(facts, id), database.or(silent), blocks(facts, id)].into_iter().flatten().collect()
 }
 
 pub(super) fn down(facts: &Facts<'_>, id: NodeId) -> Option<Fault> {
@@ -104,8 +108,10 @@ pub(super) fn down(facts: &Facts<'_>, id: NodeId) -> Option<Fault> {
     (!facts.up(id)).then_some(if is_young { Fault::JustStarted } else { Fault::Down })
 }
 
-pub(super) fn space(facts: &Facts<'_>, id: NodeId) -> Option<Fault> {
-    match facts.node(id).filter(|node| node.up)?.room {
+pub(super) fn disk(facts: &Facts<'_>, id: NodeId) -> Option<Fault> {
+    let node = facts.node(id).filter(|node| node.up)?;
+    match node.room {
+        _ if node.disk_fault.is_some() => node.disk_fault.map(Fault::Disk),
         Room::Enough => None,
         Room::None(disk) => Some(Fault::Full(disk)),
         Room::Unknown(disk) => Some(Fault::SpaceUnknown(disk)),

@@ -162,7 +162,7 @@ fn blocking_operation(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Err(why) = evaluate::settled(facts.core) {
         return Some(why.to_string());
     }
-    facts.storage.iter().find_map(|id| Some(faults::space(facts, *id)?.of(*id)))
+    facts.storage.iter().find_map(|id| Some(faults::disk(facts, *id)?.of(*id)))
 }
 
 /// The first storage node that is unavailable to any other node.

@@ -90,6 +90,18 @@ pub(super) fn of_hold(
         has_clients: input.settings.manage && clients::can_leave(kubernetes, member_name),
     };
     let Known { hindered, elsewhere } = with_members(input, &mut facts);
+    let is_copied = cluster.is_copying(member_name);
+    let is_only_member = kubernetes
+        .garage_nodes
+        .as_ref()
+        .is_some_and(|all| all.values().filter_map(|it| it.member()).count() == 1);
+    // U11: no node is left that could see it up.
+    if is_copied && is_only_member && facts.pods.as_ref().is_ok_and(Vec::is_empty) {
+        (facts.observed, facts.is_up) = (Ok(()), Some(false));
+    }
+    if let Some(other) = garage.disks.failed.iter().find(|it| it.member != member_name.to_string()) {
+        facts.rest = facts.rest.and(Err(other.to_string()));
+    }
     if let Ok(core) = &garage.core {
         let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
         facts.health = health(garage, core, &storage, facts.identity).map_err(|why| match &hindered {
@@ -98,7 +110,10 @@ pub(super) fn of_hold(
         });
         facts.health = facts.health.and_then(|()| gateways(input.observation, core));
         facts.layout = evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why));
-        facts.free_space = free_space(core, &storage, facts.identity);
+        // U11: a member that is full takes no part in writes, and is stopped so that it can get a larger disk.
+        let is_enlarged =
+            is_copied || facts.acknowledged.is_some() && cluster.is_full(&member_name.to_string());
+        facts.free_space = if is_enlarged { Ok(()) } else { free_space(core, &storage, facts.identity) };
         if let Some(id) = facts.identity {
             let other = facts.other_identity.or(maintenance.returned_as).filter(|id| !elsewhere.contains(id));
             let is_up = evaluate::is_seen_up(garage, core, id);
@@ -115,7 +130,9 @@ pub(super) fn of_hold(
             facts.rest = match disruption::needs_every_node(kubernetes) {
                 None => facts.rest.and_then(|()| keeps_quorum(garage, core, &rest)),
                 // The quorum is already lost, and only this member can restore it.
-                Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, core, &rest)),
+                Some(_) if !is_up || is_copied || garage.disks.fault(id).is_some() => {
+                    facts.rest.and_then(|()| see_each_other(garage, core, &rest))
+                }
                 Some(why) => {
                     facts.allowed = facts.allowed.and_then(|()| Err(runs_and_is_needed(member_name, &why)));
                     facts.rest
@@ -198,6 +215,9 @@ fn silent_after(maintenance: &NodeLocalService, now: Time) -> u64 {
 fn fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
     if !evaluate::is_seen_up(garage, core, id) {
         return Some("this member is down");
+    }
+    if garage.disks.fault(id).is_some() {
+        return Some("a volume of this member has failed");
     }
     clients::wrong_with_database(garage, core, id).map(|_| "this member fails client requests")
 }

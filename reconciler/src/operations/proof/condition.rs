@@ -66,6 +66,9 @@ pub(super) fn evaluate(evaluation: &Evaluation<'_>, r: &Redundancy) -> (Conditio
     {
         return in_parts(Reason::MetadataMayBeLost, message);
     }
+    if let Some(message) = &notes.unknown_file {
+        return in_parts(Reason::MetadataMayBeLost, message.clone());
+    }
     if let Some(message) = &notes.other_site {
         return unknown(Reason::WaitingForOtherSite, message.clone());
     }

@@ -78,6 +78,7 @@ impl Databases {
                 data_used: None,
                 latest: None,
                 suspected_loss: None,
+                loss_accepted_at: None,
             });
             let (trend, was_suspect) = (seen.trend(f, record), record.suspected_loss.is_some());
             let rolled_back = (is_lost && trend == Trend::Fell).then_some(LossSign::RolledBack);
@@ -175,8 +176,16 @@ impl Databases {
         counts.max().filter(|_| f.site.replication_factor.is_some_and(|factor| factor >= f.storage.len()))
     }
 
+    /// P55: gives up the block files that no metadata knows now.
+    pub(super) fn give_up_files(&mut self, f: &Facts<'_>) {
+        for (_, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
+            record.loss_accepted_at = Some(f.now);
+        }
+    }
+
     /// Takes what was last seen as the new record. A further loss since then still shows against it.
     fn accept(&mut self, f: &Facts<'_>) {
+        self.give_up_files(f);
         for (id, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
             if let Some(loss) = record.suspected_loss.take() {
                 (record.intact, record.latest) = (Some(loss.seen), None);
@@ -203,6 +212,7 @@ impl Databases {
                 data_used,
                 latest: None,
                 suspected_loss: None,
+                loss_accepted_at: None,
             };
             self.records.insert(node_id, record);
         }

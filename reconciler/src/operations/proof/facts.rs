@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::reports::details::DiskFault;
 use holdfast_crds::reports::status::{Incarnation, Time};
 
 use super::site::{Site, SiteRole};
@@ -69,6 +70,8 @@ pub struct NodeFacts {
     pub waiting_deletions: i64,
     /// Whether it has free space for new writes.
     pub room: Room,
+    /// How one of its volumes has failed.
+    pub disk_fault: Option<DiskFault>,
     /// The values that would reveal a restart between two reconciles.
     pub incarnation: Incarnation,
     /// Failed table-sync calls since its start, where its metrics page could be read.
@@ -192,6 +195,7 @@ impl<'a> Facts<'a> {
             errors_listed: in_error.is_some_and(|errors| errors.listed),
             waiting_deletions: in_error
                 .map_or(0, |errors| i64::try_from(errors.deletions).unwrap_or(i64::MAX)),
+            disk_fault: self.garage.disks.fault(id),
             room: fresh.map_or(Room::Unknown(Disk::Data), evaluate::room),
             incarnation: Incarnation {
                 pod_uid: pod.map(|p| p.uid.clone()),

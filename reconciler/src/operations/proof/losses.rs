@@ -18,6 +18,8 @@ pub(super) enum Loss {
     OtherFileSystem,
     /// It is missing writes because it has no free space.
     NoRoom,
+    /// One of its volumes has failed.
+    DiskFailed,
 }
 
 impl Loss {
@@ -27,6 +29,7 @@ impl Loss {
             Self::Restarted => "was restarted",
             Self::OtherFileSystem => "moved to another file system",
             Self::NoRoom => "ran out of free space",
+            Self::DiskFailed => "had a disk failure",
         }
     }
 }
@@ -70,7 +73,9 @@ fn loss(node: &NodeFacts, then: Option<&Incarnation>) -> Option<Loss> {
     if !node.up {
         return Some(Loss::Down);
     }
-    then.and_then(|then| changed(then, &node.incarnation))
+    node.disk_fault
+        .map(|_| Loss::DiskFailed)
+        .or_else(|| changed(then?, &node.incarnation))
         .or((node.room != Room::Enough).then_some(Loss::NoRoom))
 }
 
@@ -87,6 +92,8 @@ impl Evaluation<'_> {
         if was_completed {
             self.invalidate_if_lost();
         }
+        let is_only_restarted = self.is_only_restarted();
+        self.verification.ended_by_restart.take_if(|_| !is_only_restarted);
         match self.verification.phase {
             // Nothing was proven yet.
             Phase::Idle | Phase::Pending => {}
@@ -123,6 +130,20 @@ impl Evaluation<'_> {
             self.verification.others_verified_at = None;
         }
         self.follow_drift();
+    }
+
+    /// P56: whether nothing is wrong with a local node, apart from a restart by the operator.
+    fn is_only_restarted(&self) -> bool {
+        let f = self.facts;
+        let is_well = |node: &NodeFacts| {
+            node.disk_fault.is_none()
+                && if node.up {
+                    !matches!(node.room, Room::None(_))
+                } else {
+                    f.site.is_restarting || node.young
+                }
+        };
+        f.local.iter().all(|id| f.node(*id).is_some_and(is_well))
     }
 
     /// Whether a local node does not see a node of another site. That one may be running, and its writes then miss this site. Only
@@ -212,7 +233,13 @@ impl Evaluation<'_> {
             Some((*id, why?))
         });
         if let Some((id, why)) = invalidated {
-            self.notes.idle_because = Some(format!("storage node {} {why} after the last proof", id.short()));
+            let is_planned = f.site.is_restarting && self.is_only_restarted();
+            self.verification.ended_by_restart = is_planned.then_some(true);
+            self.notes.idle_because = Some(if is_planned {
+                "the operator has restarted members since the last proof".to_owned()
+            } else {
+                format!("storage node {} {why} after the last proof", id.short())
+            });
             self.notes.outage = true;
             self.enter(Phase::Idle);
             self.clear_turn();
@@ -240,7 +267,7 @@ impl Evaluation<'_> {
         match (stage, loss) {
             (Some(_), Loss::Down) => self.defer(id, DeferReason::Down),
             // The stage is launched again. Items that the node may lack do not affect those that it pushes.
-            (Some(NodeStage::Tables), Loss::Restarted | Loss::OtherFileSystem) => {
+            (Some(NodeStage::Tables), Loss::Restarted | Loss::OtherFileSystem | Loss::DiskFailed) => {
                 self.evidence.stage_launched_at = None;
                 self.evidence.idle_since = None;
             }

@@ -66,13 +66,12 @@ impl Evaluation<'_> {
         let f = self.facts;
         match f.garage.databases.get(&node) {
             Some(database) if database.sizes.blocks == 0 => return Scan::Skip,
-            Some(database) if database.engine.is_some() => return Scan::Launch,
+            Some(database) if database.engine.is_some() => return self.scan_files(node),
             _ => {}
         }
-        let started = self.verification.started_at.map_or_default(|at| at.to_string());
-        let code = format!("unchecked-{}", digest(&format!("{} {started}", f.site.uid)));
+        let code = self.unchecked_code();
         if f.site.accepted_loss.as_ref() == Some(&code) {
-            return Scan::Launch;
+            return self.scan_files(node);
         }
         self.notes.waits_for = Some(format!(
             "node {} to report its database engine and table sizes{} (if it never does and you have checked that its metadata is \
@@ -82,6 +81,12 @@ impl Evaluation<'_> {
             self.how_to_accept(&code)
         ));
         Scan::Wait
+    }
+
+    /// The code with which this proof runs its repairs although a check cannot be made.
+    pub(super) fn unchecked_code(&self) -> String {
+        let started = self.verification.started_at.map_or_default(|at| at.to_string());
+        format!("unchecked-{}", digest(&format!("{} {started}", self.facts.site.uid)))
     }
 
     /// The message of `MetadataMayBeLost`; `None` without a suspicion.
@@ -126,7 +131,7 @@ impl Evaluation<'_> {
         Some((summary, rest))
     }
 
-    fn how_to_accept(&self, code: &str) -> String {
+    pub(super) fn how_to_accept(&self, code: &str) -> String {
         let site = self.facts.site;
         if site.alone {
             format!("run the same command again with `--accept-metadata-loss {code}`")

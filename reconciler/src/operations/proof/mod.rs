@@ -20,6 +20,7 @@ mod databases;
 mod expiry;
 mod facts;
 mod federation;
+mod files;
 mod launch;
 mod losses;
 mod merge;

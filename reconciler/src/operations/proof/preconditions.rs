@@ -51,6 +51,12 @@ impl Evaluation<'_> {
         for id in &self.facts.storage {
             let Some(node) = self.facts.node(*id).filter(|n| n.up) else { continue };
             let short = id.short();
+            if let Some(fault) = node.disk_fault {
+                return Some((
+                    format!("a volume of storage node {short} {}; see DisksHealthy", fault.words()),
+                    false,
+                ));
+            }
             match node.room {
                 Room::Enough => {}
                 Room::None(disk) if node.blind_to_failed_writes => {

@@ -49,6 +49,8 @@ pub struct Site {
     pub pods: BTreeMap<NodeId, PodFacts>,
     /// The first other operation that controls a member or the layout.
     pub busy: Option<Busy>,
+    /// The operator is restarting a member on its own disks.
+    pub is_restarting: bool,
     /// The member under maintenance: a hold has stopped it or is restoring it.
     pub serviced: Option<NodeId>,
     /// It is out of service, and its process was seen to end.

@@ -48,6 +48,8 @@ pub(super) struct Notes {
     pub(super) precondition: Option<String>,
     /// The proof cannot continue because metadata may be lost.
     pub(super) metadata_loss: bool,
+    /// The message about a block file that no metadata knows.
+    pub(super) unknown_file: Option<condition::Summarized>,
     /// Describes the wait for another site.
     pub(super) other_site: Option<String>,
     /// The adopted repair or a sync worker reported errors in this attempt.

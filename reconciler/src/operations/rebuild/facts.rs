@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REBUILD_RESUMED};
 use holdfast_crds::operations::operation::{Kind, Stored};
+use holdfast_crds::operations::rebuild::grow::Growth;
 use holdfast_crds::operations::rebuild::{self, MemberRebuild, check};
 use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::reports::conditions::FullyReplicatedReason;
@@ -14,7 +15,7 @@ use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::storage::claims::{Volume, Volumes};
 
 use super::{Current, Decision, Facts, Member, Proof, Request, step};
-use crate::backend;
+use crate::backend::{self, OutdatedDisks};
 use crate::observe::{Core, KubernetesView, Observation, Partition, evaluate};
 use crate::operations::proof::{ProofDecision, Timings};
 use crate::site::updates::engine;
@@ -56,6 +57,7 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
                 .disk_replacement()
                 .is_some_and(|it| it.is_rebuild && it.is_paused() && !it.is_over(cluster)),
         is_mixed,
+        copies: cluster.copies_volumes(),
         request: cluster
             .rebuild_token()
             .map(Request::Open)
@@ -87,7 +89,14 @@ fn member(view: &KubernetesView, node: &GarageNode) -> Option<Member> {
     let name = node.member()?;
     let disks = backend::of(&name).outdated_disks(view, node);
     let volumes = |group: Option<&Volumes>| rebuild::wanted_volumes(&view.cluster, node, group);
+    let smaller = volumes(view.cluster.group_volumes().as_ref())
+        .map_or_default(|it| Growth::of(&view.cluster, node, &it));
     Some(Member {
+        growth: Growth {
+            metadata: smaller.metadata || disks != OutdatedDisks::None,
+            data: smaller.data || disks == OutdatedDisks::Data,
+        },
+        is_full: view.cluster.is_full(&name.to_string()),
         name: name.to_string(),
         id: node.node_id(),
         has_engine: engine::of_member(node, view).map(|engine| engine == view.cluster.engine().as_str()),
@@ -141,8 +150,11 @@ fn possible(
     let view = &input.observation.kubernetes;
     let cluster = &*view.cluster;
     let record = previous.filter(|record| record.request_token.as_deref() == cluster.rebuild_token());
+    let copies = cluster.copies_volumes();
     let is_left = |member: &Member| {
-        member.differs() || record.is_none_or(|it| member.id.is_some_and(|id| it.old_node_ids.contains(&id)))
+        copies
+            || member.differs()
+            || record.is_none_or(|it| member.id.is_some_and(|id| it.old_node_ids.contains(&id)))
     };
     let core = input.observation.garage.core.as_ref().ok();
     let left = nodes.iter().zip(members).filter(|(_, member)| is_left(member));
@@ -151,8 +163,18 @@ fn possible(
     check::possible(
         cluster,
         &remaining,
-        check::Target { engine: cluster.engine().as_str(), group: group.as_ref() },
+        check::Target { engine: cluster.engine().as_str(), group: group.as_ref(), copies },
     )?;
+    if copies && input.settings.own_image.is_none() {
+        return Err("a copy needs the operator's image, which the operator does not know; set the chart value members.postponeLifecycle \
+                    to true".to_owned());
+    }
+    if let Some(member) = members.iter().find(|it| copies && it.is_full && it.growth == Growth::default()) {
+        return Err(format!(
+            "a disk of {} is full, and its claims have the size of the spec; raise that, or free some space",
+            member.name
+        ));
+    }
     if cluster.other_engine().is_some()
         && input.settings.own_image.is_none()
         && !engine::is_chosen_by_disks(view)
@@ -189,7 +211,13 @@ fn is_settled(input: &Input<'_>) -> Result<(), String> {
     if let Some(why) = input.observation.kubernetes.clock {
         return Err(why.to_owned());
     }
-    if !input.site.condition.as_ref().is_some_and(holdfast_crds::reports::conditions::Condition::is_true) {
+    let (cluster, failing) = (&input.observation.kubernetes.cluster, &input.site.details.failing_members);
+    // U11: a member with a full metadata disk fails until its turn.
+    let is_only_full =
+        cluster.copies_volumes() && !failing.is_empty() && failing.iter().all(|it| cluster.is_full(it));
+    if !is_only_full
+        && !input.site.condition.as_ref().is_some_and(holdfast_crds::reports::conditions::Condition::is_true)
+    {
         return Err("NodeLocalPoolsReady is not True; follow its message".to_owned());
     }
     if let Some(obstacle) = &input.site.obstacle {

@@ -8,6 +8,7 @@ mod facts;
 mod tests;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::operations::rebuild::grow::Growth;
 use holdfast_crds::operations::rebuild::{MemberRebuild, Turn};
 use holdfast_crds::reports::conditions::{self, RebuildReason as Reason};
 use holdfast_crds::reports::status::Time;
@@ -31,6 +32,9 @@ struct Member {
     disks: OutdatedDisks,
     /// Its generated GarageNode has yet to get the storage class or the size of the spec.
     is_behind: bool,
+    /// U11: the volumes that a rebuild which copies would replace.
+    growth: Growth,
+    is_full: bool,
 }
 
 impl Member {
@@ -81,6 +85,8 @@ struct Facts<'a> {
     is_resumed: bool,
     /// A turn was cancelled, or does not continue until an administrator says so.
     is_interrupted: bool,
+    /// U11: the rebuild copies volumes.
+    copies: bool,
     /// The members run with different engines, whatever the request says.
     is_mixed: bool,
     request: Request<'a>,
@@ -139,7 +145,7 @@ fn begin(facts: &Facts<'_>, token: &str, previous: Option<&MemberRebuild>) -> Me
     };
     let turns_back = previous.is_some_and(|it| it.completed_at.is_none() && has_another_target(it));
     let takes_all = !turns_back && !facts.members.iter().any(Member::differs);
-    let chosen = facts.members.iter().filter(|member| takes_all || member.differs());
+    let chosen = facts.members.iter().filter(|member| !facts.copies && (takes_all || member.differs()));
     MemberRebuild {
         request_token: Some(token.to_owned()),
         target: Some(facts.target.clone()),
@@ -151,7 +157,8 @@ fn begin(facts: &Facts<'_>, token: &str, previous: Option<&MemberRebuild>) -> Me
 fn remaining<'f>(facts: &'f Facts<'_>, record: &MemberRebuild) -> Vec<&'f Member> {
     let is_left = |member: &&Member| {
         member.differs()
-            // Admission lets that GarageNode follow a reverted spec only while the record lasts.
+|| facts.copies && member.growth != Growth::default()
+// Admission lets that GarageNode follow a reverted spec only while the record lasts.
             || member.is_behind && record.request_token.is_none()
             || member.id.is_some_and(|id| record.old_node_ids.contains(&id))
             || facts.current.as_ref().is_some_and(|current| current.member == member.name)
@@ -166,6 +173,7 @@ fn observe(facts: &Facts<'_>, record: &mut MemberRebuild) {
     if record.target.is_some() || facts.is_resumed {
         record.target = Some(facts.target.clone());
     }
+    record.copies = facts.copies;
     record.remaining = remaining(facts, record).into_iter().map(|member| member.name.clone()).collect();
     record.current = facts.current.as_ref().map(|current| current.member.clone());
     record.next = None;
@@ -189,11 +197,17 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
         record.progress_at = None;
         return Condition::no(Reason::Paused, format!("{done}, and the rebuild is paused"));
     }
-    let next = remaining(facts, record).first().and_then(|member| {
-        let replaces_data =
-            member.disks == OutdatedDisks::Data || record.old_data_node_ids.contains(&member.id?);
-        Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data })
-    });
+    // While a member that is full is stopped, no write fails that would otherwise succeed.
+    let next = remaining(facts, record).into_iter().min_by_key(|it| !(facts.copies && it.is_full)).and_then(
+        |member| {
+            let (replaces_data, keeps_metadata) = if facts.copies {
+                (member.growth.data, member.growth.data && !member.growth.metadata)
+            } else {
+                (member.disks == OutdatedDisks::Data || record.old_data_node_ids.contains(&member.id?), false)
+            };
+            Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data, keeps_metadata })
+        },
+    );
     let waits = facts.is_interrupted || record.target.is_none();
     let resume = "`kubectl holdfast rebuild CLUSTER` resumes the rebuild";
     let (reason, what) = match (&facts.current, &facts.possible, &facts.idle, next) {

@@ -20,6 +20,8 @@ impl Site {
             has_engine: Some(false),
             disks: OutdatedDisks::None,
             is_behind: false,
+            growth: Growth::default(),
+            is_full: false,
         };
         let facts = Facts {
             now: at(0),
@@ -29,6 +31,7 @@ impl Site {
             is_resumed: false,
             is_interrupted: false,
             is_mixed: true,
+            copies: false,
             request: Request::Open("one"),
             is_paused: false,
             members: (0..3).map(member).collect(),
@@ -86,6 +89,8 @@ impl Site {
             has_engine: Some(true),
             disks: OutdatedDisks::None,
             is_behind: false,
+            growth: Growth::default(),
+            is_full: false,
         };
         facts.with_role[index] = id(n + 10);
         facts.is_mixed = facts.members.iter().any(|member| member.has_engine == Some(false));

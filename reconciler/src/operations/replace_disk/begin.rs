@@ -1,6 +1,6 @@
 //! H45: the plan of a new replacement, and of a cancellation. Pure functions.
 
-use holdfast_crds::ids::KubernetesNodeName;
+use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::operation::{Kind, Start};
 use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
@@ -14,6 +14,7 @@ use super::backend::claims::kept::has_one_copy;
 use super::case::{self, Fault};
 use super::next::Consent;
 use super::{requests, successor};
+use crate::site_requests::backend::has_claims;
 use crate::site_requests::machines::Machine;
 use crate::site_requests::notice::OLDER_OPERATOR;
 use crate::site_requests::pending::{Asked, pending};
@@ -47,6 +48,7 @@ pub fn plan(
     if let Some(record) = successor::begin::plan(site, request, &record, Fault::of(site, member, machine))? {
         return Ok(record);
     }
+    check_space(site, member, consent.unverified || fault.is_some() || is_off)?;
     let has_no_proof = case::hold_of(site, member).is_some_and(|hold| hold.unverified == Some(true))
         || site.has_hold_reason(OutOfServiceReason::NotProven);
     if record.one_copy && fault.is_none() && !consent.unverified {
@@ -69,6 +71,40 @@ pub fn plan(
         return Err(swapped_too_early(&record));
     }
     record.swapped = consent.swapped;
+    Ok(record)
+}
+
+/// Refuses a replacement whose proof could not complete, because a disk is full. `skips_proof` is about the first of them.
+fn check_space(site: &SiteView, member: &MemberName, skips_proof: bool) -> Result<(), Error> {
+    let name = member.to_string();
+    let larger = if has_claims(member) {
+        format!(
+            "Move to larger volumes with `kubectl holdfast rebuild{} --data-size SIZE`, or free some space",
+            site.arguments()
+        )
+    } else {
+        "Free some space, or see 'Fix a full disk' in the manual".to_owned()
+    };
+    match site.cluster.full_disks().iter().min_by_key(|it| it.member == name) {
+        Some(full) if full.member != name => refuse(format!(
+            "the {} disk of {} is full, so {member} could not be refilled. {larger}",
+            full.volume, full.member
+        )),
+        Some(full) if !skips_proof => refuse(format!(
+            "the {} disk of {member} is full, so no proof can complete. {larger}. To replace only this disk, add --unverified",
+            full.volume
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// U11: the record of a turn that copies volumes. It erases nothing, so it needs no proof.
+pub(super) fn plan_copy(site: &SiteView, request: &DiskRequest, now: Time) -> Result<Record, Error> {
+    check_site(site, request)?;
+    let mut record = Record::new(&site.cluster, request, now);
+    record.node = case::node_of(site, &request.member).and_then(|node| node.parse().ok());
+    record.was_held = requests::is_held(site, &record);
+    (record.copies, record.unverified, record.first, record.step) = (true, true, Step::Hold, Step::Hold);
     Ok(record)
 }
 

@@ -21,19 +21,26 @@ pub enum Fault {
     Down,
     /// It runs, but fails requests.
     Fails,
+    /// It runs, but a volume has failed.
+    DiskFailed,
 }
 
 impl Fault {
     /// What is wrong with a member whose Node is in this state.
     pub fn of(site: &SiteView, member: &MemberName, machine: Machine) -> Option<Self> {
         let node = site.record_of(member);
-        let fails = failing(site).is_some_and(|members| members.contains(&member.to_string()));
+        let (name, cluster) = (member.to_string(), &site.cluster);
+        let has_failed_disk = cluster.failed_disks().iter().any(|it| it.member == name);
+        // U11: a full metadata disk makes it fail, and is what the copy resolves.
+        let is_enlarged = cluster.copies_volumes() && cluster.is_full(&name) && !has_failed_disk;
+        let fails = failing(site).is_some_and(|members| members.contains(&name)) && !is_enlarged;
         match machine {
             Machine::Deleted => Some(Self::NodeDeleted),
             Machine::Down | Machine::DeclaredOff => Some(Self::NodeDown),
             _ if !site.machines.runs(member) => Some(Self::Down),
             _ if node.is_some_and(has_other_identity) => Some(Self::OtherIdentity),
             _ if !node.is_some_and(is_connected) => Some(Self::Down),
+            _ if has_failed_disk => Some(Self::DiskFailed),
             _ => fails.then_some(Self::Fails),
         }
     }
@@ -46,6 +53,7 @@ impl Fault {
             Self::OtherIdentity => "runs with another identity, so its own disk is not mounted",
             Self::Down => "is down",
             Self::Fails => "fails client requests",
+            Self::DiskFailed => "has a volume that has failed",
         }
     }
 }

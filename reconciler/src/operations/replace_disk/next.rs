@@ -90,6 +90,8 @@ impl Next {
 const SETTLING_SECONDS: i64 = 60;
 /// A Pod that has had no Node for this long is replaced. The scheduler may otherwise not try it again for five minutes.
 pub(super) const RESCHEDULE_SECONDS: i64 = 60;
+/// How often a running copy is recorded as progress, in seconds. One that hangs ends by itself.
+const COPY_SECONDS: i64 = 300;
 /// A deletion that takes longer than this needs an administrator.
 const DELETION_SECONDS: i64 = 120;
 
@@ -562,6 +564,9 @@ impl StepInputs {
                 disks.missing.iter().cloned().map(Box::new).map(Action::CreateClaim).collect(),
             ));
         }
+        if let Some(next) = disks.sources.clone().or_else(|| self.copy(&check)) {
+            return Ok(next);
+        }
         let is_overdue = |pod: &Pod| self.waits_for_another_node() || age(pod, self.now) > RESCHEDULE_SECONDS;
         match check {
             _ if disks.pod.is_none() => {}
@@ -626,6 +631,33 @@ impl StepInputs {
             return Ok(Next::Attention(why));
         }
         Ok(Next::Write(requests::release(site, &self.at(Step::Release))?))
+    }
+
+    /// U11: what differs from a check in a copy. One that was killed, as by a reboot, continues in a new Pod.
+    fn copy(&self, check: &Check) -> Option<Next> {
+        let (record, pod) = (&self.record, self.pod.as_ref().filter(|_| self.record.copies)?);
+        let code = state::container(pod, check::CONTAINER).terminated.map(|it| it.exit_code);
+        Some(match check {
+            Check::Running
+                if self.now.seconds_since(record.copying_at.unwrap_or(record.step_since)) >= COPY_SECONDS =>
+            {
+                self.store(|it| it.copying_at = Some(self.now))
+            }
+            Check::Starting | Check::Running => Next::Wait(format!(
+                "a Pod is copying; `kubectl logs -n {} {}` shows its progress",
+                self.site.namespace(),
+                pod.name_any()
+            )),
+            Check::Failed(why) if code == Some(1) => self.fail_check(&format!(
+                "its copy failed: {why}. Correct that, or run `{} --cancel` to start it on its old volumes",
+                self.command()
+            )),
+            Check::Failed(why) if age(pod, self.now) < RESCHEDULE_SECONDS => {
+                Next::Wait(format!("the copy was interrupted ({why}), and continues soon"))
+            }
+            Check::Failed(_) => remove(pod, self.now),
+            _ => return None,
+        })
     }
 
     pub(super) fn create_pod(&self) -> Next {
@@ -711,7 +743,7 @@ impl StepInputs {
 
     fn release(&self) -> Decision {
         let Self { site, record, .. } = self;
-        if let Some(next) = self.tidy() {
+        if let Some(next) = self.tidy().or_else(|| self.disks.sources.clone()) {
             return Ok(next);
         }
         if requests::is_held(site, record) {
@@ -732,6 +764,9 @@ impl StepInputs {
             (false, true, _) => {
                 Ok(self
                     .overtaken("it came back with another identity, although its metadata disk was to stay"))
+            }
+            (false, false, Verdict::Reached(_)) if record.copies => {
+                Ok(Next::Write(requests::store(Some(&self.at(Step::Done)))))
             }
             (false, false, Verdict::Reached(_)) => self.begin_refill(),
             (true, false, Verdict::Reached(_)) if node.is_some_and(case::is_connected) => {
@@ -770,7 +805,7 @@ impl StepInputs {
         if is_own_hold && record.swap().in_place.is_some() && record.hold_started_at.is_some() {
             return Ok(self.move_back());
         }
-        if let Some(next) = self.tidy() {
+        if let Some(next) = self.tidy().or_else(|| self.disks.sources.clone()) {
             return Ok(next);
         }
         let ended = self.at(Step::Cancelled);

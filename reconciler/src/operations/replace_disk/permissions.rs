@@ -7,7 +7,7 @@ impl Action {
     /// The permission that the operator needs for it and may lack, and the chart value that grants it.
     pub const fn grant(&self) -> Option<(Permission, &'static str)> {
         match self {
-            Self::Retain(_) | Self::Mark(..) | Self::Reserve(..) => {
+            Self::Retain(_) | Self::Mark(..) | Self::Reserve(..) | Self::Announce(..) => {
                 Some((("patch", "persistentvolumes", false), "diskReplacement.patchVolumes"))
             }
             // The operator may patch Nodes for its pools. A taint affects every tenant, so it has a verb of its own.

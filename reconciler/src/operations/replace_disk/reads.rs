@@ -6,6 +6,7 @@ use holdfast_crds::reports::status::Time;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use tokio::time::Instant;
 
+use super::backend::claims::copy;
 use super::backend::{Disks, Objects};
 use super::next::{self, Next, StepInputs};
 use super::trial::{self, Trial, Tried};
@@ -84,7 +85,7 @@ async fn prepare(api: &Api, site: &SiteView, planned: &Planned, now: Time) -> Re
         return Err(Error::refused(why));
     }
     let mut retain = trial.objects.retain(&planned.record.swap());
-    if planned.record.is_rebuild {
+    if planned.record.is_rebuild && !planned.record.copies {
         for action in Box::pin(turn::retain_remaining(api, site)).await? {
             retain.extend((!retain.contains(&action)).then_some(action));
         }
@@ -98,7 +99,12 @@ async fn prepare(api: &Api, site: &SiteView, planned: &Planned, now: Time) -> Re
     }
     Ok(match Box::pin(trial.run_image(now)).await? {
         Tried::Pending(next) => Some(next),
-        Tried::Passed | Tried::Skipped(_) => None,
+        Tried::Passed | Tried::Skipped(_) => match &trial.objects {
+            Objects::Claims(member) if planned.record.copies => {
+                Some(copy::announce(member, &planned.record)).filter(|it| !it.is_empty()).map(Next::Do)
+            }
+            _ => None,
+        },
     })
 }
 
@@ -110,6 +116,7 @@ async fn read(api: &Api, site: &SiteView, record: &Record, now: Time) -> Result<
         // A proof can take days.
         Step::Verify => matches!(verdict::redundancy(site), verdict::Verdict::Reached(_)),
         Step::Hold | Step::SetAside | Step::NewDisks => true,
+        Step::Release | Step::Cancel if record.copies => true,
         Step::Cancel => !record.was_held && record.hold_started_at.is_some(),
         _ => false,
     };

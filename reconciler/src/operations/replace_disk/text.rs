@@ -49,7 +49,12 @@ pub fn title(record: &Record, step: Step) -> String {
         Step::Move => format!("Move its role and its data to {successor}, and verify redundancy"),
         Step::Retire => "Stop the old member, and keep its claims".to_owned(),
         Step::Verify => "Verify that every block is on every node".to_owned(),
-        Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
+        Step::NewDisks if record.copies => {
+            "Create larger claims, and copy the old volumes to them".to_owned()
+        }
+        Step::Hold if record.unverified && !record.copies => {
+            "Take the member out of service, without a proof".to_owned()
+        }
         Step::Hold => "Take the member out of service".to_owned(),
         Step::SetAside => "Delete its claims, and keep their volumes".to_owned(),
         Step::NewDisks if swap.in_place.is_some() => "Move its metadata into a subdirectory".to_owned(),

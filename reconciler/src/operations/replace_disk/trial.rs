@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use super::backend::claims::copy;
 use super::backend::{self, Objects, Preview};
 use super::check::{self, CONTAINER};
 use super::helper_pod::task::Task;
@@ -91,6 +92,13 @@ impl<'a> Trial<'a> {
                 record.member
             )));
         }
+        if let (true, Objects::Claims(member), Some(node)) =
+            (record.copies, &self.objects, site.record_of(&record.member))
+            && let Some(why) =
+                member.declared.as_ref().and_then(|(_, wanted)| copy::same_disk(site, member, node, wanted))
+        {
+            return Err(self.refuse(&why));
+        }
         Ok(preview)
     }
 
@@ -102,7 +110,7 @@ impl<'a> Trial<'a> {
         let pod = check::pod(self.site, &check::name(self.record), &spec, &Value::Null)?;
         let refusal = match Box::pin(self.api.refusal(&pod, freed)).await {
             Some(why) => Some(format!("the Pod that works on its disks ({why})")),
-            None => Box::pin(self.objects.refusal(self.api, &self.record.swap())).await,
+            None => Box::pin(self.objects.refusal(self.api, self.record)).await,
         };
         refusal.map_or(Ok(()), |what| {
             Err(self.refuse(&format!(

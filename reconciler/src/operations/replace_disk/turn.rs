@@ -1,4 +1,4 @@
-//! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof.
+//! U9: one member's turn in a rolling rebuild. It is an ordinary replacement that never continues without a proof, or a copy (U11).
 
 use holdfast_crds::operations::rebuild::{MemberRebuild, Turn};
 use holdfast_crds::operations::removal::fit;
@@ -71,10 +71,15 @@ pub(super) fn plan(site: &SiteView, turn: &Turn, now: Time) -> Result<Record, Er
         return Err(Error::refused(what));
     }
     let mut request = DiskRequest::new(member, turn.node_id, String::new());
-    request.add_first = fit::factor(&site.cluster) < 3;
-    request.new = selection(turn.replaces_data || request.add_first);
-    let planned = begin::plan(site, &request, machine, Consent::default(), now)?;
-    if planned.was_held || planned.unverified {
+    let planned = if site.cluster.copies_volumes() {
+        request.new = if turn.keeps_metadata { Selection::Data } else { selection(turn.replaces_data) };
+        begin::plan_copy(site, &request, now)?
+    } else {
+        request.add_first = fit::factor(&site.cluster) < 3;
+        request.new = selection(turn.replaces_data || request.add_first);
+        begin::plan(site, &request, machine, Consent::default(), now)?
+    };
+    if planned.was_held || planned.unverified && !planned.copies {
         return Err(Error::refused(format!("{} is held; release it first", planned.member)));
     }
     let is_recent = site.cluster.verified_at().is_some_and(|at| now.seconds_since(at) <= REUSED_FOR);

@@ -87,6 +87,8 @@ pub(crate) struct Site {
     pub is_closed: bool,
     /// Whether Garage counts days in local time.
     pub local_days: bool,
+    /// `spec.diskWatch`.
+    pub disk_watch: holdfast_crds::resources::spec::DiskWatch,
     /// `imagePullPolicy`.
     pub image_pull_policy: Option<String>,
     /// `imagePullSecrets`, unchanged.

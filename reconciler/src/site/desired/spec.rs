@@ -158,6 +158,7 @@ pub(crate) fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Sit
         engine_chooser: None,
         layout_switch: None,
         is_closed: false,
+        disk_watch: spec.disk_watch.clone().unwrap_or_default(),
         local_days: spec.blocks.as_ref().is_some_and(|blocks| blocks.use_local_tz == Some(true)),
         image_pull_policy: spec.image_pull_policy.clone(),
         image_pull_secrets: list(&spec.image_pull_secrets),

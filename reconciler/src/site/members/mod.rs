@@ -1,6 +1,7 @@
 //! The members of a site: their records, identities and processes, and whether they would start again.
 
 pub(crate) mod disk_check;
+pub(crate) mod disk_watch;
 pub mod identity;
 pub(crate) mod keys;
 pub(crate) mod last_run;

@@ -57,5 +57,10 @@ pub(crate) fn holds_layout(
         }
         None => return None,
     };
-    Some(Problem::new(PoolsReason::WaitingForMembers, message))
+    let is_moving =
+        members(view).any(|node| expected(view, &node.name_any()).is_some()) && !core.layout.roles.is_empty();
+    Some(Problem::new(
+        if is_moving { PoolsReason::MovingIn } else { PoolsReason::WaitingForMembers },
+        message,
+    ))
 }

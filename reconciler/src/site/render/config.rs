@@ -1,6 +1,7 @@
 //! The ConfigMaps (with a Consul token: Secrets) that hold garage.toml.
 
 use holdfast_crds::names::{self, ClusterId, DiskLayout, annotation::workload};
+use holdfast_crds::storage::destructive::DEFAULT_SNAPSHOT_DIRECTORY;
 use serde_json::{Map, Value, json};
 
 use super::labels;
@@ -21,6 +22,27 @@ pub(crate) struct MemberConfig {
     pub sensitive: bool,
     /// The object.
     pub object: Object,
+}
+
+impl MemberConfig {
+    fn setting(&self, key: &str) -> Option<toml::Value> {
+        let text = self.object.value[if self.sensitive { "stringData" } else { "data" }][KEY].as_str()?;
+        text.parse::<toml::Table>().ok()?.remove(key)
+    }
+
+    /// The data directories in which Garage stores no new blocks.
+    pub(super) fn read_only_paths(&self) -> Vec<String> {
+        let Some(toml::Value::Array(all)) = self.setting("data_dir") else { return Vec::new() };
+        let read_only =
+            all.iter().filter(|it| it.get("read_only").and_then(toml::Value::as_bool) == Some(true));
+        read_only.filter_map(|it| Some(it.get("path")?.as_str()?.to_owned())).collect()
+    }
+
+    /// Where Garage keeps its metadata snapshots.
+    pub(super) fn snapshot_directory(&self) -> String {
+        let set = self.setting("metadata_snapshots_dir");
+        set.as_ref().and_then(toml::Value::as_str).unwrap_or(DEFAULT_SNAPSHOT_DIRECTORY).to_owned()
+    }
 }
 
 /// Renders a pool's configuration. `token_key` is the RPC secret when the text holds a Consul token.

@@ -1,5 +1,7 @@
 //! The init container that checks a member's disks before Garage starts (N150).
 
+use std::path::Path;
+
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::storage::claims::METADATA_MOUNT;
 use holdfast_crds::storage::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE, TASK_FORMAT};
@@ -21,6 +23,11 @@ pub(crate) fn list_name(cluster: &ClusterId) -> String {
 /// Whether a volume of a member's Pod is a data disk.
 pub(crate) fn is_data_volume(name: &str) -> bool {
     name == "data" || name.starts_with("data-")
+}
+
+/// Where the operator's containers mount a volume. The user's path is not an argument, in which Kubernetes would expand variables.
+pub(super) fn mount_path(volume: &str) -> String {
+    format!("/disks/{volume}")
 }
 
 /// The init container of a Pod that has it.
@@ -50,8 +57,16 @@ fn has_fixed_peers(site: &Site) -> bool {
         || site.pools.iter().any(|pool| pool.rpc_public_addr_template.is_some())
 }
 
-/// Inserts it among the init containers of a Pod spec. It gets the image, the user and the resources of `container`.
-pub(super) fn add(spec: &mut Value, site: &Site, is_gateway: bool, position: usize, mut container: Value) {
+/// Inserts it among the init containers of a Pod spec. It gets the image, the user and the resources of `container`. `snapshots` is
+/// the directory of those in Garage's container, and `None` for a gateway.
+pub(super) fn add(
+    spec: &mut Value,
+    site: &Site,
+    snapshots: Option<&str>,
+    position: usize,
+    mut container: Value,
+) {
+    let is_gateway = snapshots.is_none();
     let of_garage = spec["containers"][0]["volumeMounts"].as_array().into_iter().flatten();
     let data = of_garage.filter(|mount| mount["name"].as_str().is_some_and(is_data_volume));
     let mut args = vec![
@@ -62,17 +77,26 @@ pub(super) fn add(spec: &mut Value, site: &Site, is_gateway: bool, position: usi
     ];
     args.extend(has_fixed_peers(site).then(|| json!("--fixed-peers")));
     args.extend(is_gateway.then(|| json!("--gateway")));
-    args.extend([json!("--"), json!(METADATA_MOUNT)]);
+    let below = |mount: &str| Path::new(snapshots?).strip_prefix(mount).ok();
+    let (mut own_snapshots, mut disks) =
+        (below(METADATA_MOUNT).map(|it| Path::new(METADATA_MOUNT).join(it)), Vec::new());
     let mut mounts = vec![
         json!({ "name": "metadata", "mountPath": METADATA_MOUNT }),
         json!({ "name": CHECK_DISKS, "mountPath": LIST_MOUNT, "readOnly": true }),
     ];
     for mount in data {
-        // The user's path is not an argument, in which Kubernetes would expand variables.
-        let path = format!("/disks/{}", mount["name"].as_str().unwrap_or_default());
-        mounts.push(json!({ "name": mount["name"], "mountPath": path, "readOnly": true }));
-        args.push(path.into());
+        let path = mount_path(mount["name"].as_str().unwrap_or_default());
+        let here = mount["mountPath"].as_str().and_then(below).map(|it| Path::new(&path).join(it));
+        let mut entry = json!({ "name": mount["name"], "mountPath": path });
+        if here.is_none() {
+            entry["readOnly"] = true.into();
+        }
+        own_snapshots = here.or(own_snapshots);
+        mounts.push(entry);
+        disks.push(path.into());
     }
+    args.extend(own_snapshots.map(|it| json!(format!("--snapshots={}", it.display()).replace('$', "$$"))));
+    args.extend([json!("--"), json!(METADATA_MOUNT)].into_iter().chain(disks));
     container["name"] = CHECK_DISKS.into();
     container["args"] = args.into();
     container["env"] = json!([{ "name": "POD_NAMESPACE", "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } }, { "name": TASK_FORMAT.0, "value": TASK_FORMAT.1 }]);

@@ -4,10 +4,11 @@ use holdfast_crds::names::DiskLayout;
 use holdfast_crds::names::label;
 use holdfast_crds::names::{annotation, h16};
 use holdfast_crds::storage::claims::METADATA_MOUNT;
+use holdfast_crds::storage::watch;
 use serde_json::{Map, Value, json};
 
 use super::config::{KEY, MemberConfig};
-use super::{disk_check, engine, labels};
+use super::{NO_TOKEN, disk_check, disk_watch, engine, labels};
 use crate::site::desired::model::{Launch, LayoutSwitch, PodTemplate, Site};
 
 /// One file of a Secret in a Pod.
@@ -54,7 +55,7 @@ const LOG_FILTER: &str =
     "netapp=info,garage=info,garage_api_common::generic_server=error,garage_web::web_server=warn";
 
 /// The revision of the operator's defaults. Raising it restarts every member and gateway once (N205).
-pub(crate) const DEFAULTS: &str = "1";
+pub(crate) const DEFAULTS: &str = "2";
 
 /// For this many seconds, a terminating Garage still accepts connections, while the Nodes remove it from their Services (N206).
 const DRAIN_SECONDS: i64 = 5;
@@ -95,6 +96,12 @@ pub(crate) struct Parts<'a> {
     pub(crate) readiness_probe: Option<&'a Value>,
 }
 
+impl Parts<'_> {
+    fn is_gateway(&self) -> bool {
+        self.labels.get(label::TIER).is_some_and(|it| it == label::TIER_GATEWAY)
+    }
+}
+
 /// Renders the Pod template.
 pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     let user = parts.template;
@@ -107,11 +114,11 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     // These come after the hash, so that no Pod becomes outdated when one is added or removed.
     if let Some(image) = &site.own_image {
         // A refusal can last for days, so the lifecycle worker is postponed afterwards.
-        let is_gateway = parts.labels.get(label::TIER).is_some_and(|it| it == label::TIER_GATEWAY);
+        let snapshots = (!parts.is_gateway()).then(|| parts.config.snapshot_directory());
         disk_check::add(
             &mut spec,
             site,
-            is_gateway,
+            snapshots.as_deref(),
             user.init_containers.len(),
             postpone_lifecycle(site, user, image),
         );
@@ -136,19 +143,25 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     })
 }
 
-/// Identifies Pods with an older configuration. The init container's image, profiles and added capabilities are excluded: they depend
-/// on the operator's release, and upgrading the operator must not make a member outdated.
+/// Identifies Pods with an older configuration. The image, profiles and added capabilities of the operator's containers are excluded:
+/// they depend on the operator's release, and upgrading the operator must not make a member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
     // A Pod that has switched its layout need not restart when the template no longer asks for that.
     if let Some(inits) = spec.get_mut("initContainers").and_then(Value::as_array_mut) {
         inits.retain(|init| init["name"] != SWITCH_LAYOUT);
     }
-    for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
-        if init["name"] == POSTPONE_LIFECYCLE {
-            init["image"] = Value::Null;
-            init["securityContext"]["capabilities"] = json!({ "drop": ["ALL"] });
-            if let Some(context) = init["securityContext"].as_object_mut() {
+    for (list, name) in [("initContainers", POSTPONE_LIFECYCLE), ("containers", watch::CONTAINER)] {
+        for own in spec
+            .get_mut(list)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+            .filter(|it| it["name"] == name)
+        {
+            own["image"] = Value::Null;
+            own["securityContext"]["capabilities"] = json!({ "drop": ["ALL"] });
+            if let Some(context) = own["securityContext"].as_object_mut() {
                 context.retain(|key, _| !PROFILES.contains(&key.as_str()));
             }
         }
@@ -192,10 +205,10 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
         {
             spec.insert("automountServiceAccountToken".into(), false.into());
         } else {
-            volumes.add("holdfast-no-token", TOKEN_MOUNT, true, json!({ "emptyDir": {} }));
+            volumes.add(NO_TOKEN, TOKEN_MOUNT, true, json!({ "emptyDir": {} }));
         }
     }
-    container.insert("volumeMounts".into(), volumes.mounts.into());
+    container.insert("volumeMounts".into(), std::mem::take(&mut volumes.mounts).into());
     put(&mut spec, "tolerations", template.tolerations.clone());
     put(&mut spec, "affinity", template.affinity.clone());
     put(&mut spec, "topologySpreadConstraints", template.topology_spread_constraints.clone());
@@ -211,8 +224,26 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     });
     let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
-    let containers = std::iter::once(container.into()).chain(template.extra_containers.iter().cloned());
-    spec.insert("containers".into(), containers.collect());
+    let mut containers: Vec<Value> =
+        std::iter::once(container.into()).chain(template.extra_containers.iter().cloned()).collect();
+    let is_watched = !parts.is_gateway() && site.disk_watch.enabled != Some(false);
+    if let Some(image) = site.own_image.as_ref().filter(|_| is_watched) {
+        let mut watcher = disk_watch::render(
+            own_container("", &[], template, image),
+            &containers,
+            parts.config,
+            &site.disk_watch,
+        );
+        // Only Garage needs the token of its discovery.
+        if let Some(mounts) =
+            watcher["volumeMounts"].as_array_mut().filter(|_| site.toml.kubernetes_discovery.is_some())
+        {
+            volumes.add(NO_TOKEN, TOKEN_MOUNT, true, json!({ "emptyDir": {} }));
+            mounts.append(&mut volumes.mounts);
+        }
+        containers.push(watcher);
+    }
+    spec.insert("containers".into(), containers.into());
     let own_volumes = volumes.volumes.into_iter().chain(template.extra_volumes.iter().cloned());
     spec.insert("volumes".into(), own_volumes.collect());
     Value::Object(spec)
@@ -235,7 +266,7 @@ fn switch_layout(site: &Site, template: &PodTemplate, image: &str) -> Option<Val
     Some(own_container(SWITCH_LAYOUT, &args, template, image))
 }
 
-/// An init container that runs this program on the metadata disk.
+/// A container that runs this program on the metadata disk.
 fn own_container(name: &str, args: &[&str], template: &PodTemplate, image: &str) -> Value {
     // Use Garage's resources. Other values could raise the Pod's requirements or violate a quota.
     let mut resources = template.resources.clone().unwrap_or_default();

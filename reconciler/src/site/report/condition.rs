@@ -51,6 +51,7 @@ const ORDER: &[PoolsReason] = &[
     PoolsReason::WaitingForMembers,
     PoolsReason::WaitingForLayoutSync,
     PoolsReason::NotObserved,
+    PoolsReason::MovingIn,
 ];
 
 /// The condition and its details. It has the first reason in the order above, and the messages of all problems and `warnings`.
@@ -81,10 +82,18 @@ pub(crate) fn from_problems(
         PoolsReason::NotObserved => Condition::unknown(reason, message),
         _ => Condition::no(reason, message),
     };
-    let failing = problems.iter().filter(|it| it.reason == PoolsReason::MemberFails);
+    let members_with = |reason: PoolsReason| {
+        problems
+            .iter()
+            .filter(|it| it.reason == reason)
+            .flat_map(|it| &it.member)
+            .map(ToString::to_string)
+            .collect()
+    };
     let is_only = |member: &&MemberName| problems.iter().flat_map(|it| &it.member).all(|it| it == *member);
     let details = Details {
-        failing_members: failing.flat_map(|it| &it.member).map(ToString::to_string).collect(),
+        failing_members: members_with(PoolsReason::MemberFails),
+        in_old_pods: members_with(PoolsReason::MovingIn),
         affected_member: problems
             .first()
             .and_then(|it| it.member.as_ref().filter(is_only))

@@ -2,6 +2,7 @@
 
 pub(crate) mod condition;
 mod cycle_status;
+pub(crate) mod disks;
 pub(crate) mod node_status;
 pub(crate) mod snapshot_status;
 pub(crate) mod status;

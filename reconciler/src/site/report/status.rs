@@ -93,6 +93,8 @@ pub(crate) fn fill(
                     "some partitions have no write quorum: writes fail until enough members are back"
                         .to_owned(),
                 )
+            } else if let Some(why) = super::disks::refused_writes(input.observation, core, site.factor) {
+                Condition::yes(QuorumReason::DisksRefuseWrites, why)
             } else if let Some(why) = majority::missing(input.observation).filter(|_| site.is_federated) {
                 Condition::yes(
                     QuorumReason::NoMajority,

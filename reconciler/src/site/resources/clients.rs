@@ -9,13 +9,14 @@ use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::workload::MEMBER_ADMITTED;
 use holdfast_crds::names::label;
 use holdfast_crds::reports::conditions::{NodeReadyReason, PoolsReason};
+use holdfast_crds::reports::details::FailedDisk;
 use holdfast_crds::resources::node::GarageNodeStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use crate::act::{Action, PatchBuilder};
-use crate::observe::kubernetes::is_of_gateway;
+use crate::observe::kubernetes::{is_of_gateway, lacks_only_watcher};
 use crate::observe::{Core, GarageView, KubernetesView, evaluate};
 use crate::site::members::member::{Member, Roster};
 use crate::site::members::{identity, keys};
@@ -49,7 +50,9 @@ pub struct Streak {
 pub(crate) fn selection(kubernetes: &KubernetesView) -> Selection {
     let sent_to: Vec<&Pod> = kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_sent_to(pod)).collect();
     let by_label = !sent_to.is_empty() || has_member_without_role(kubernetes);
-    Selection { by_label, not_ready: !sent_to.into_iter().any(is_ready) }
+    // N210: Kubernetes would take a Pod out of the Service because of its disk watcher.
+    let not_ready = !sent_to.iter().any(|pod| is_ready(pod)) || sent_to.into_iter().any(lacks_only_watcher);
+    Selection { by_label, not_ready }
 }
 
 /// N155: whether a Service without the label could reach a member that has no role, and so answers 403 to every key.
@@ -130,6 +133,8 @@ pub(crate) fn plan(
     let own: BTreeMap<_, &Member<'_>> =
         members.all.values().filter_map(|member| Some((&member.pod?.metadata.uid, member))).collect();
     let (mut stays, mut leave) = (false, Vec::new());
+    let has_unready =
+        input.observation.kubernetes.pods.iter().any(|pod| is_sent_to(pod) && lacks_only_watcher(pod));
     // The members that keep their clients, and those that are connected and wait for theirs, with their identity after `FILLED`.
     let (mut witnesses, mut returned) = (Vec::new(), Vec::new());
     for pod in input.observation.kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod)) {
@@ -155,7 +160,11 @@ pub(crate) fn plan(
                 let run = identity::incarnation(pod).filter(|_| is_admitted(pod));
                 witnesses.extend(run.and_then(|run| input.memory.identities.get(&run).copied()));
             }
-            Serving::Unavailable => leave.extend(is_sent_to(pod).then_some(pod)),
+            // While the Service has the Pods that are not ready, only the label keeps a terminating one in it.
+            Serving::Unavailable => leave.extend(
+                (is_sent_to(pod) || has_unready && pod.labels().contains_key(label::API_SERVING))
+                    .then_some(pod),
+            ),
             Serving::Serves(run) => {
                 let unheard = is_unheard(input, &run);
                 let id = input.memory.identities.get(&run).copied();
@@ -177,7 +186,7 @@ pub(crate) fn plan(
                 stays |= is_admitted(pod);
             }
             Serving::Fails(run, why) => {
-                if lasts(run, false) >= FAILS {
+                if lasts(run, false) >= FAILS || failed_disk(pod, input).is_some() {
                     problems.push(Problem::new(PoolsReason::MemberFails, why).about(pods::member_of(pod)));
                     leave.extend(is_sent_to(pod).then_some(pod));
                 } else {
@@ -251,6 +260,9 @@ fn is_of_storage(pod: &Pod) -> bool {
 fn assess(pod: &Pod, input: &Input<'_>) -> Serving {
     // Its container has exited or is being recreated.
     let Some(run) = identity::incarnation(pod) else { return Serving::Unavailable };
+    if let Some(disk) = failed_disk(pod, input) {
+        return Serving::Fails(run, format!("{disk}; see DisksHealthy"));
+    }
     let garage = &input.observation.garage;
     let (Some(id), Ok(core)) = (input.memory.identities.get(&run), &garage.core) else {
         return Serving::Unknown;
@@ -268,6 +280,10 @@ fn assess(pod: &Pod, input: &Input<'_>) -> Serving {
         _ if input.memory.seen.get(&run).is_some_and(|seen| seen.serves) => Serving::Serves(run),
         _ => Serving::Unknown,
     }
+}
+
+fn failed_disk<'i>(pod: &Pod, input: &Input<'i>) -> Option<&'i FailedDisk> {
+    input.observation.garage.disks.failed.iter().find(|it| Some(&it.pod_uid) == pod.metadata.uid.as_ref())
 }
 
 /// Why a node that is up cannot read or write its metadata. Garage still reports it as healthy, but it returns S3 errors or

@@ -20,6 +20,7 @@ use serde_json::json;
 use super::drain_guard::{self, Guards, Standing};
 use super::objects;
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
+use crate::observe::kubernetes::lacks_only_watcher;
 use crate::observe::{KubernetesView, Observation, Role};
 use crate::site::desired::spec;
 use crate::site::members::identity;
@@ -30,6 +31,7 @@ use crate::site::{Input, pods};
 
 /// What the budgets of a site depend on, apart from its [`State`]. None of it needs a valid spec.
 #[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is one fact")]
 pub(crate) struct Guard {
     cluster: ClusterId,
     /// As a budget's `minAvailable`, the number of members allows no eviction.
@@ -46,6 +48,8 @@ pub(crate) struct Guard {
     let_go: BTreeSet<String>,
     /// Why a member would not start again.
     obstacle: Option<Cause>,
+    /// N210: a member serves, and its Pod is not ready because of its disk watcher.
+    has_unready: bool,
     /// The patches that label the Pods which have a role and lack the label.
     labels: Vec<Action>,
     /// The patches that take the label from Pods which are not known to have a role.
@@ -246,6 +250,8 @@ impl Guard {
             has_guards,
             let_go: if requested.is_none() { left_behind(view, &with_role) } else { BTreeSet::new() },
             obstacle: obstacle.map(|it| it.cause),
+            has_unready: of_members()
+                .any(|pod| pod.metadata.deletion_timestamp.is_none() && lacks_only_watcher(pod)),
             unlabels: uncounted.filter_map(unlabel).collect(),
             labels: stand_ins.into_iter().filter_map(add_label).collect(),
             remark: refused.or_else(|| guards.remark()).unwrap_or_default(),
@@ -324,8 +330,11 @@ impl Guard {
         let budget = |name: &str, fewest: usize| {
             let mut budget = services::budget(&self.cluster, name, fewest);
             // A Pod that does not run serves nobody, and must not keep its Node from being drained. It still keeps a deleted claim.
-            let policy =
-                if self.obstacle == Some(Cause::DeletedClaim) { "IfHealthyBudget" } else { "AlwaysAllow" };
+            let policy = if self.obstacle == Some(Cause::DeletedClaim) || self.has_unready {
+                "IfHealthyBudget"
+            } else {
+                "AlwaysAllow"
+            };
             budget.value["spec"]["unhealthyPodEvictionPolicy"] = policy.into();
             budget
         };

@@ -1,19 +1,27 @@
 //! What the operator does about the init container of N23 after it has run: it reports a failure (N56), and runs it again for a
-//! member in a crash loop (N57).
+//! member that is in a crash loop or is cut off (N57). The disk check runs again in the same way (N214).
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
 
 use crate::act::Action;
-use crate::observe::evaluate;
+use crate::observe::kubernetes::started_at;
+use crate::observe::{evaluate, is_representative};
 use crate::site::desired::model::Site;
+use crate::site::members::identity;
 use crate::site::members::member::{Member, Roster};
 use crate::site::render::pod::POSTPONE_LIFECYCLE;
 use crate::site::{Input, pods};
 
 /// Half of the time by which the init container postpones the lifecycle worker.
 const LASTS: SignedDuration = SignedDuration::from_hours(6);
+/// For how many seconds the peers have not heard from a member that counts as cut off.
+const CUT_OFF: i64 = 120;
+/// How long before midnight its Pod is replaced.
+const AHEAD: SignedDuration = SignedDuration::from_mins(10);
+/// How long a Garage with a suspect database runs before its disks are checked. Its first snapshot is due after three hours by default.
+const UNCHECKED: SignedDuration = SignedDuration::from_mins(30);
 /// Most characters of the init container's report that the condition repeats.
 const REPORT: usize = 120;
 
@@ -33,6 +41,43 @@ fn expired<'a>(member: &Member<'a>, input: &Input<'_>, now: Timestamp) -> Option
     let is_up = core.zip(member.recorded).is_some_and(|(core, id)| evaluate::is_up(core, id));
     let loops = waiting.reason.as_deref() == Some("CrashLoopBackOff") && !is_up;
     (loops && now.duration_since(ran) >= LASTS).then_some(pod)
+}
+
+/// The Pod of a member whose Garage may be running through a midnight without its peers. Its lifecycle worker then waits for them, and
+/// continues before its tables are synced.
+fn cut_off<'a>(site: &Site, member: &Member<'a>, input: &Input<'_>, now: Timestamp) -> Option<&'a Pod> {
+    let pod = member.pod.filter(|pod| !member.held && identity::incarnation(pod).is_some())?;
+    let core = input.observation.garage.core.as_ref().ok().filter(|core| is_representative(core))?;
+    let silence =
+        i64::try_from(core.nodes.get(&member.recorded?).filter(|it| !it.is_up)?.last_seen_secs_ago?).ok()?;
+    let day = |second: i64| second.div_euclid(86_400);
+    let has_midnight = site.local_days
+        || day(now.as_second().saturating_sub(silence)) < day(now.as_second() + AHEAD.as_secs());
+    (silence >= CUT_OFF
+        && has_midnight
+        && now.duration_since(last_run(pod)?.finished_at.as_ref()?.0) >= LASTS)
+        .then_some(pod)
+}
+
+/// N214: the Pod of a member whose database may have been emptied since its init containers ran. Only one is down at a time.
+fn unchecked<'a>(
+    members: &Roster<'a>,
+    member: &Member<'a>,
+    input: &Input<'_>,
+    now: Timestamp,
+) -> Option<&'a Pod> {
+    let pod = member.pod.filter(|_| !member.held)?;
+    let mut records =
+        input.observation.kubernetes.cluster.status.as_ref()?.redundancy.as_ref()?.databases.iter();
+    let since =
+        records.find(|it| Some(it.node_id) == member.recorded)?.suspected_loss.as_ref()?.since.timestamp();
+    let (ran, started) = (last_run(pod)?.finished_at.as_ref()?.0, started_at(pod)?);
+    let core = input.observation.garage.core.as_ref().ok()?;
+    let are_all_up = members.all.values().all(|it| it.identity().is_some_and(|id| evaluate::is_up(core, id)));
+    let has_restarted =
+        pods::garage_status(pod)?.restart_count > 0 && started.duration_since(ran).as_secs() > CUT_OFF;
+    (has_restarted && ran < since && now.duration_since(since.max(started)) >= UNCHECKED && are_all_up)
+        .then_some(pod)
 }
 
 /// Whether the operator may replace the Pod: the next one must be the same and able to start, and nobody else may be working on
@@ -56,11 +101,12 @@ pub(crate) fn plan(
     if members.stopped || members.conflict || input.observation.kubernetes.clock.is_some() {
         return;
     }
-    for member in members.all.values() {
-        if let Some(pod) = expired(member, input, now).filter(|_| may_replace(site, member)) {
-            actions.push(pods::delete(pod));
-        }
-    }
+    let replaceable = || members.all.values().filter(|member| may_replace(site, member));
+    let due = replaceable()
+        .filter_map(|member| expired(member, input, now).or_else(|| cut_off(site, member, input, now)));
+    actions.extend(
+        due.chain(replaceable().find_map(|member| unchecked(members, member, input, now))).map(pods::delete),
+    );
 }
 
 /// N56: names the first member that the init container does not protect.

@@ -340,7 +340,7 @@ fn endpoints_of(view: &KubernetesView, memory: &Memory, is_wanted: fn(&&Pod) -> 
     pods.into_iter().filter_map(endpoint).collect()
 }
 
-fn is_on_ready_node(view: &KubernetesView, pod: &Pod) -> bool {
+pub(crate) fn is_on_ready_node(view: &KubernetesView, pod: &Pod) -> bool {
     let node = pod.spec.as_ref().and_then(|spec| view.nodes.get(spec.node_name.as_ref()?));
     node.and_then(|node| ready_condition(node)).is_some_and(|ready| ready.status == "True")
 }

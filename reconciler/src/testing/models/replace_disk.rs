@@ -211,6 +211,7 @@ impl State {
             plan::Found { claim, volume, recorded: None }
         };
         Objects::Claims(Box::new(Member {
+            sources: Vec::new(),
             name: holdfast_crds::ids::MemberName::on_claims(MEMBER).unwrap(),
             mounted: plan::mounted(&workload, Some(&declared)),
             workload,
@@ -270,7 +271,7 @@ impl State {
             Some(Next::Do(actions)) => {
                 let change = |action| match action {
                     Action::Retain(name) => Some(Change::Retain(slot(&name), name.starts_with("old"))),
-                    Action::Reserve(name, _) => Some(Change::Reserve(slot(&name))),
+                    Action::Reserve(name, ..) => Some(Change::Reserve(slot(&name))),
                     Action::CreateClaim(claim) => {
                         Some(Change::Create(of_claim(&claim), plan::volume_name(&claim).is_some()))
                     }

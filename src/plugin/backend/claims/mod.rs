@@ -237,7 +237,7 @@ pub(crate) async fn replace(
         let _ = writeln!(text, "  {}: {}", mounted.claim, describe(step));
     }
     print(&text)?;
-    if let Some(what) = Box::pin(fresh::refusal(api, &held.member, new)).await {
+    if let Some(what) = Box::pin(fresh::refusal(api, &held.member, new, false)).await {
         let what = format!(
             "nothing was changed, because the API server would refuse {what}; change the site's spec, or that policy or quota"
         );

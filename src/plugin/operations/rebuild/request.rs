@@ -30,6 +30,8 @@ pub(crate) struct Intent {
     pub token: Option<String>,
     /// A new rebuild begins.
     pub is_new: bool,
+    /// U11: it copies volumes.
+    pub copies: bool,
 }
 
 /// The fields of the spec that the flags change, as a merge patch, and the GarageCluster with them.
@@ -114,6 +116,7 @@ pub(crate) fn intent(site: &SiteView, arguments: &Arguments, now: Timestamp) -> 
             target,
             token: cluster.rebuild_token().or(completed).map(str::to_owned),
             is_new: false,
+            copies: cluster.copies_volumes(),
         });
     }
     if arguments.resume && spec.is_null() && !state.is_partial {
@@ -121,11 +124,16 @@ pub(crate) fn intent(site: &SiteView, arguments: &Arguments, now: Timestamp) -> 
     }
     let group = target.group_volumes();
     let members = || site.members().filter(|node| node.member().is_some());
-    check::possible(cluster, members(), Target { engine: target.engine().as_str(), group: group.as_ref() })
-        .and_then(|()| if has_turn { Ok(()) } else { check::idle(cluster, members().collect::<Vec<_>>()) })
-        .map_err(|why| {
-            Failure::with(code::ACT, format!("the members of {} cannot be rebuilt: {why}", site.name()))
-        })?;
+    let copies = if has_turn { cluster.copies_volumes() } else { !cluster.full_disks().is_empty() };
+    check::possible(
+        cluster,
+        members(),
+        Target { engine: target.engine().as_str(), group: group.as_ref(), copies },
+    )
+    .and_then(|()| if has_turn { Ok(()) } else { check::idle(cluster, members().collect::<Vec<_>>()) })
+    .map_err(|why| {
+        Failure::with(code::ACT, format!("the members of {} cannot be rebuilt: {why}", site.name()))
+    })?;
 
     let token = format!("kubectl-{}", now.as_second());
     let mut patch = json!({"metadata": {"annotations": {REBUILD: token}}});
@@ -150,7 +158,7 @@ pub(crate) fn intent(site: &SiteView, arguments: &Arguments, now: Timestamp) -> 
     {
         patch["metadata"]["annotations"][key] = json!(value);
     }
-    Ok(Intent { patch: Some(patch), target, token: Some(token), is_new: true })
+    Ok(Intent { patch: Some(patch), target, token: Some(token), is_new: true, copies })
 }
 
 /// The change with which the operator continues after a turn that is paused or was cancelled.

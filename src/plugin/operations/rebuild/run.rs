@@ -4,10 +4,9 @@ use holdfast_crds::operations::rebuild::wanted_volumes;
 use holdfast_crds::operations::removal::fit;
 use holdfast_crds::operations::replace_disk::{METADATA, Record, Selection, Step, Swap};
 use holdfast_crds::resources::node::GarageNode;
-use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::storage::claims::Volume;
 use holdfast_reconciler::operations::replace_disk::backend::claims::supply::Supply;
-use holdfast_reconciler::operations::replace_disk::backend::claims::{Member, kept};
+use holdfast_reconciler::operations::replace_disk::backend::claims::{Member, copy, kept};
 use holdfast_reconciler::operations::replace_disk::backend::permissions;
 use holdfast_reconciler::operations::replace_disk::next::Consent;
 use jiff::Timestamp;
@@ -35,13 +34,20 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
     let intent = request::intent(&site, arguments, asked_at)?;
     let has_work = intent.is_new || site.cluster.rebuild().is_under_way() || intent.patch.is_some();
     if has_work {
-        Box::pin(check_access(api, &site, &intent.target)).await?;
+        Box::pin(check_access(api, &site, &intent)).await?;
+        if intent.copies && intent.is_new {
+            Box::pin(copy::check_supply(api, &site, &intent.target)).await?;
+        }
         print(&text::plan(&site, &intent))?;
         if !arguments.yes && !arguments.dry_run {
-            crate::request::ask("\nThe operator takes the turns, also after this command has ended.")?;
+            crate::request::ask(if intent.copies {
+                ""
+            } else {
+                "\nThe operator takes the turns, also after this command has ended."
+            })?;
         }
     }
-    if has_work && !arguments.dry_run && fit::factor(&site.cluster) >= 3 {
+    if has_work && !arguments.dry_run && !intent.copies && fit::factor(&site.cluster) >= 3 {
         Box::pin(retain(api, &site, &intent)).await?;
     }
     let token = intent.token.clone();
@@ -88,9 +94,13 @@ pub(crate) async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Fail
 }
 
 /// Refuses a user who would lack a permission when a member is stopped, and a class that does not exist.
-async fn check_access(api: &Cluster, site: &SiteView, target: &GarageCluster) -> Result<(), Failure> {
+async fn check_access(api: &Cluster, site: &SiteView, intent: &Intent) -> Result<(), Failure> {
+    let target = &intent.target;
     // The operator gives a member its successor without help.
-    let members = site.members().filter_map(GarageNode::member).filter(|_| fit::factor(&site.cluster) >= 3);
+    let members = site
+        .members()
+        .filter_map(GarageNode::member)
+        .filter(|_| intent.copies || fit::factor(&site.cluster) >= 3);
     let needed: std::collections::BTreeSet<_> =
         members.flat_map(|member| permissions(&Swap::new(&member, &Selection::All))).collect();
     for permission @ (verb, resource, _) in needed {
@@ -235,10 +245,17 @@ impl Run<'_> {
         let remaining = site.cluster.member_rebuild().map_or(&[][..], |record| &record.remaining);
         let has_new_identity =
             |it: &Record| site.record_of(&it.member).and_then(GarageNode::node_id) != Some(it.identity);
-        if let Some(last) =
-            self.turn.take().filter(|it| has_new_identity(it) && !site.cluster.has_cancelled_turn())
+        if let Some(last) = self
+            .turn
+            .take()
+            .filter(|it| (it.copies || has_new_identity(it)) && !site.cluster.has_cancelled_turn())
         {
-            self.follower.view.say(&format!("{} is refilled, and redundancy is verified.", last.member));
+            let what = if last.copies {
+                "runs on its new volumes"
+            } else {
+                "is refilled, and redundancy is verified"
+            };
+            self.follower.view.say(&format!("{} {what}.", last.member));
         }
         if let Some(turn) = turn {
             self.follower.view.say(&format!(

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::removal::fit;
 use holdfast_crds::storage::claims::Volume;
 use holdfast_crds::text::units::count;
@@ -30,6 +31,18 @@ pub(crate) fn plan(site: &SiteView, intent: &Intent) -> String {
             group.all().filter_map(Volume::describe).collect::<Vec<_>>().join(", ")
         );
     }
+    if intent.copies {
+        let clients = if Remedies::of(cluster).permit(Remedy::Hold) {
+            "Reads continue meanwhile, and uploads work again once enough members have free space"
+        } else {
+            "The site cannot spare a member, so clients get errors during each copy"
+        };
+        return format!(
+            "{text}\nA disk is full, so each member is stopped while its volumes are copied to new ones. It keeps its identity. {clients}. \
+             The old volumes are kept, and a proof follows the last copy.\nKeep this command running: each turn begins with changes to \
+             PersistentVolumes that the operator may not make by default. If the volumes can be expanded, only raise their size instead.\n"
+        );
+    }
     if fit::factor(cluster) < 3 {
         return text
             + "\nEach member gets a successor on new claims, and is stopped only when that has all its data. The site serves clients \
@@ -55,7 +68,7 @@ pub(crate) fn result(site: &SiteView) -> String {
         let path = pool.metadata.host_path.trim_end_matches('/');
         let _ = writeln!(text, "  {path}/before-rebuild-* on the Nodes of pool {}: {what}", pool.name);
     }
-    if fit::factor(&site.cluster) < 3 {
+    if fit::factor(&site.cluster) < 3 && !site.cluster.member_rebuild().is_some_and(|it| it.copies) {
         let _ = writeln!(
             text,
             "The old claims are kept. NodeLocalPoolsReady names them in `kubectl holdfast status{} --view long`.",

@@ -73,7 +73,7 @@ fn used(site: &SiteView, record: &Record) -> Option<u64> {
                 .map_or(used, |capacity| used.min(capacity)),
         )
     };
-    if record.successor.is_some() {
+    if record.successor.is_some() || record.copies {
         return site.record_of(&record.member).and_then(stored);
     }
     site.members().filter(|node| node.member().as_ref() != Some(&record.member)).filter_map(stored).min()

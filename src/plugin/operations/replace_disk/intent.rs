@@ -249,7 +249,8 @@ pub(crate) fn begin(
     let is_stopped = record.was_held
         && case::is_off(site, &record.member)
         && matches!(machine, Machine::Ready | Machine::Unknown);
-    let case = text::case(&record, Fault::of(site, &record.member, machine).filter(|_| !is_stopped));
+    let case =
+        text::case(&site.cluster, &record, Fault::of(site, &record.member, machine).filter(|_| !is_stopped));
     // The command asks for the first before it writes.
     let confirmed = [(Question::Unverified, record.unverified), (Question::Swapped, record.swapped)];
     let confirmed = confirmed.into_iter().filter(|(question, is_given)| *is_given && !is_stored(*question));

@@ -4,9 +4,12 @@ use std::fmt::Write as _;
 
 use holdfast_crds::names::label;
 use holdfast_crds::operations::replace_disk::{Record, Step};
+use holdfast_crds::reports::conditions::{ConditionType, DisksReason};
 use holdfast_crds::reports::explain::Urgency;
 use holdfast_crds::reports::status::Time;
 use holdfast_crds::resources::spec::SiteRole;
+use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::text::list;
 use holdfast_reconciler::operations::replace_disk::backend::disk::aside;
 use holdfast_reconciler::operations::replace_disk::case::Fault;
 pub(crate) use holdfast_reconciler::operations::replace_disk::text::position;
@@ -19,7 +22,9 @@ use holdfast_reconciler::site_requests::machines::Machine;
 use holdfast_terminal::style::{Style, span};
 
 /// The case, in a sentence or two.
-pub(crate) fn case(record: &Record, fault: Option<Fault>) -> String {
+pub(crate) fn case(cluster: &GarageCluster, record: &Record, fault: Option<Fault>) -> String {
+    let is_tested = cluster.has_reason(ConditionType::DisksHealthy, DisksReason::Tested);
+    let state = if is_tested { "The disk works" } else { "The disk was not tested" };
     let (member, node) = (&record.member, record.node.as_ref().map_or("", |node| node.as_str()));
     match fault {
         _ if record.first == Step::Replace => {
@@ -35,18 +40,20 @@ pub(crate) fn case(record: &Record, fault: Option<Fault>) -> String {
             "The disk is dead or not mounted: {member} runs with another identity. If you have already installed the new disks, add \
              --swapped instead."
         ),
+        Some(Fault::DiskFailed) => {
+            let failed = cluster.failed_disks().iter().filter(|it| it.member == member.to_string());
+            format!("The disk has failed: {}.", list::separated(failed, 3, ", and "))
+        }
         Some(fault) => format!(
             "The disk may be dead: {member} {}. If it is only restarting, wait for it instead.",
             fault.words()
         ),
         None if record.successor.is_some() => {
-            format!(
-                "The disk works: {member} serves clients until a successor on new volumes has all its data."
-            )
+            format!("{state}: {member} serves clients until a successor on new volumes has all its data.")
         }
         None if record.was_held => format!("A hold of {member} is already requested."),
         None if record.unverified => format!("{member} appears to work, but --unverified skips the proof."),
-        None => format!("The disk works: {member} is up, so redundancy is verified before it is stopped."),
+        None => format!("{state}: {member} is up, so redundancy is verified before it is stopped."),
     }
 }
 

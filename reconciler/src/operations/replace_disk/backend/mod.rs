@@ -34,6 +34,8 @@ pub(crate) struct Disks {
     pub retain: Vec<Action>,
     /// What is left to do until its old volumes are set aside or, in a cancellation, back. The error says why that is impossible.
     pub rearrange: Result<Option<Next>, String>,
+    /// U11: what is left to do until the claims through which a copy reads exist or, after it, are gone.
+    pub sources: Option<Next>,
     /// The new claims that do not exist yet.
     pub missing: Vec<PersistentVolumeClaim>,
     /// One of its claims is being deleted.
@@ -59,6 +61,7 @@ impl Default for Disks {
             volumes: VolumeOfClaim::new(),
             retain: Vec::new(),
             rearrange: Ok(Some(Next::Attention(unread()))),
+            sources: None,
             missing: Vec::new(),
             is_deleting: false,
             pod: None,
@@ -107,7 +110,8 @@ pub fn permissions(swap: &Swap<'_>) -> Vec<Permission> {
 
 /// The image of the Pods that work on the disks; empty for the default.
 pub(crate) fn image<'a>(site: &'a SiteView, record: &'a Record) -> &'a str {
-    site.cluster.annotation(REPLACE_DISK_IMAGE).map_or(&record.image, str::trim)
+    // Only the operator's program can copy volumes.
+    site.cluster.annotation(REPLACE_DISK_IMAGE).filter(|_| !record.copies).map_or(&record.image, str::trim)
 }
 
 impl Objects {
@@ -119,8 +123,13 @@ impl Objects {
             )),
             MemberName::Claims { .. } => {
                 let mut member = Box::pin(Member::read(api, site, &record.member)).await?;
-                for name in record.old_volumes.values().filter(|_| record.step == Step::Cancel) {
+                for (claim, name) in
+                    record.old_volumes.iter().filter(|_| record.step == Step::Cancel || record.copies)
+                {
                     member.old.extend(Box::pin(api.volume(name)).await?);
+                    if record.copies {
+                        member.sources.extend(Box::pin(api.get(&claims::copy::source_name(claim))).await?);
+                    }
                 }
                 Self::Claims(Box::new(member))
             }
@@ -190,7 +199,17 @@ impl Objects {
             (Self::Pool(helper), None) => disk::swap::check(site, &swap, helper)?,
             (Self::Claims(member), _) => {
                 let nodes = claims::fresh::nodes(site, &swap, machine);
-                claims::helper::check(&member.workload, &member.mounted, &swap, &nodes, image(site, record))
+                let mut spec = claims::helper::check(
+                    &member.workload,
+                    &member.mounted,
+                    &swap,
+                    &nodes,
+                    image(site, record),
+                );
+                if record.copies {
+                    claims::copy::extend(&mut spec, member, record);
+                }
+                spec
             }
         }))
     }
@@ -220,10 +239,12 @@ impl Objects {
     }
 
     /// H50: the object for the new disks that the API server would refuse, and why.
-    pub(crate) async fn refusal(&self, api: &Api, swap: &Swap<'_>) -> Option<String> {
+    pub(crate) async fn refusal(&self, api: &Api, record: &Record) -> Option<String> {
         match self {
             Self::Pool(_) => None,
-            Self::Claims(member) => Box::pin(claims::fresh::refusal(api, member, swap.new)).await,
+            Self::Claims(member) => {
+                Box::pin(claims::fresh::refusal(api, member, &record.new, record.copies)).await
+            }
         }
     }
 }

@@ -26,6 +26,9 @@ pub fn command(task: &Task, result: &str) -> Vec<String> {
     };
     match task {
         Task::Nothing => with("true".to_owned(), &[]),
+        Task::Copy(_) => {
+            with("echo 'Only the image of the operator can copy volumes.'; exit 1".to_owned(), &[])
+        }
         Task::Prepare { node, steps } => with(prepare(node, steps), &[]),
         Task::SetAside(files) => aside("aside", files),
         Task::PutBack(files) => aside("back", files),

@@ -26,6 +26,23 @@ pub enum Task {
     PutBack(Aside),
     /// H43: replaces the database with a snapshot.
     Restore(Restore),
+    /// U11: copies volumes to empty ones.
+    Copy(Copying),
+}
+
+/// What is copied where.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Copying {
+    /// Each old directory with its new one.
+    pub pairs: Vec<(String, String)>,
+    /// The metadata directory with which the member will start.
+    pub metadata: String,
+    /// The one that it had, which may be the same.
+    pub old_metadata: String,
+    pub identity: NodeId,
+    /// Marks the new directories, so that an interrupted copy is continued and no other is overwritten.
+    pub stamp: String,
 }
 
 /// One check or change of a directory.

@@ -21,7 +21,7 @@ fn begin(world: &World, identity: u8, minute: i64) -> Result<World, Error> {
     let (world, node_id) = (offered(world.clone()), id(identity).parse().unwrap());
     let record = turn::plan(
         &world.site(),
-        &Turn { member: world.name.to_owned(), node_id, replaces_data: false },
+        &Turn { member: world.name.to_owned(), node_id, replaces_data: false, keeps_metadata: false },
         at(minute),
     )?;
     Ok(world.clone().apply(&begin::first_write(&world.site(), &record, false, at(minute))?))

@@ -6,7 +6,7 @@ use holdfast_crds::text::units::amount;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 
-use super::{Member, aside, fresh, kept, plan};
+use super::{Member, aside, copy, fresh, kept, plan};
 use crate::act::Action;
 use crate::operations::replace_disk::next::Next;
 use crate::site_requests::SiteView;
@@ -34,7 +34,7 @@ pub(super) fn next(
             .stopped(site)
             .has_ended(&member.name, true)
             .map_err(|_| "nothing confirms that Garage has exited on them")?;
-        let reserve = plan::bound_claim(kept).map(|_| Action::Reserve(volume.clone(), kept.uid()));
+        let reserve = reserve(kept, &mounted.claim);
         let step = match (naming, &found.claim) {
             (Some(_), _) => Ok(Some(Next::Do(reserve.into_iter().collect()))),
             // The new claim goes first, because it could otherwise bind the old volume while it is being deleted.
@@ -49,6 +49,13 @@ pub(super) fn next(
     Ok(steps.into_iter().reduce(Next::and))
 }
 
+/// Makes a kept volume wait for the next claim with this name, unless it does.
+pub(super) fn reserve(volume: &PersistentVolume, claim: &str) -> Option<Action> {
+    let reference = volume.spec.as_ref()?.claim_ref.as_ref()?;
+    (reference.uid.is_some() || reference.name.as_deref() != Some(claim))
+        .then(|| Action::Reserve(volume.name_any(), volume.uid(), claim.to_owned()))
+}
+
 fn names(claim: &PersistentVolumeClaim, volume: &str) -> bool {
     claim.metadata.deletion_timestamp.is_none() && plan::volume_name(claim) == Some(volume)
 }
@@ -57,7 +64,8 @@ fn names(claim: &PersistentVolumeClaim, volume: &str) -> bool {
 pub(super) fn is_kept_for(volume: &PersistentVolume, site: &SiteView, claim: &str) -> bool {
     let reference = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
     reference.is_some_and(|it| {
-        it.name.as_deref() == Some(claim) && it.namespace.as_deref() == Some(site.namespace())
+        it.name.as_ref().is_some_and(|name| name == claim || *name == copy::source_name(claim))
+            && it.namespace.as_deref() == Some(site.namespace())
     }) && kept::last_record(volume, site).is_some_and(|record| record.claim == claim)
 }
 

@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 
 use super::helper::Nodes;
 use super::supply::Supply;
-use super::{Member, aside, back, kept, plan, storage};
+use super::{Member, aside, back, copy, kept, plan, storage};
 use crate::controller_runtime::admission::Freed;
 use crate::operations::replace_disk::backend::{Disks, Preview};
 use crate::operations::replace_disk::case::{self, Fault};
@@ -81,7 +81,7 @@ pub(super) fn is_taken(volume: &PersistentVolume, claim: &PersistentVolumeClaim)
 
 pub(crate) fn disks(site: &SiteView, member: &Member, record: &Record, now: Time) -> Disks {
     let swap = record.swap();
-    let since = member.stopped(site).permits(swap.member, member.keeps_some(Some(swap.new)));
+    let since = member.stopped(site).permits(swap.member, record.copies || member.keeps_some(Some(swap.new)));
     let rearrange = match (record.step, &since) {
         (Step::Cancel, _) => back::next(site, member, &record.old_volumes, now),
         (_, Ok(since)) => Ok(aside::next(site, member, swap.new, *since, now)
@@ -95,6 +95,11 @@ pub(crate) fn disks(site: &SiteView, member: &Member, record: &Record, now: Time
         before_release: member
             .awaits_new_templates(site)
             .then(|| format!("Waiting until the operator has recreated the StatefulSet of {}", swap.member)),
+        sources: match record.step {
+            _ if !record.copies => None,
+            Step::NewDisks => copy::attach(site, member, record, now),
+            _ => copy::detach(site, member, record, now),
+        },
         ..Disks::default()
     };
     for (mounted, found) in member.selected(swap.new) {
@@ -174,12 +179,15 @@ pub(crate) async fn lack_of_volumes(
 }
 
 /// H50: asks the API server whether it would admit the new claims in place of the old ones. Returns its first refusal.
-pub async fn refusal(api: &Api, member: &Member, selection: &Selection) -> Option<String> {
+/// With `keeps_old`, as in a copy, the old ones count for a quota too.
+pub async fn refusal(api: &Api, member: &Member, selection: &Selection, keeps_old: bool) -> Option<String> {
     let mut pairs = Vec::new();
     for (mounted, found) in member.selected(selection) {
         // A claim that the operator does not manage is created again as it is.
         let Ok(new) = member.empty_claim(mounted, &plan::Found::default()) else { continue };
-        if let Some(why) = api.refusal(&new, found.claim.as_ref().map_or(Freed::Nothing, Freed::Claim)).await
+        if let Some(why) = api
+            .refusal(&new, found.claim.as_ref().filter(|_| !keeps_old).map_or(Freed::Nothing, Freed::Claim))
+            .await
         {
             return Some(format!("the new claim {} ({why})", mounted.claim));
         }
@@ -188,7 +196,10 @@ pub async fn refusal(api: &Api, member: &Member, selection: &Selection) -> Optio
     let (new, old): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
     let (new, old) = as_one(&new).zip(as_one(&old))?;
     // A limit for the size of each claim does not apply to their sum.
-    let why = api.refusal(&new, Freed::Claim(&old)).await.filter(|why| why.starts_with("exceeded quota"));
+    let why = api
+        .refusal(&new, if keeps_old { Freed::Nothing } else { Freed::Claim(&old) })
+        .await
+        .filter(|why| why.starts_with("exceeded quota"));
     why.map(|why| format!("the new claims together ({why})"))
 }
 

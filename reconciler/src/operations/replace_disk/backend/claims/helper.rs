@@ -110,7 +110,7 @@ pub fn for_new_data(
     Ok(spec)
 }
 
-fn path(one: &Mounted) -> String {
+pub(super) fn path(one: &Mounted) -> String {
     format!("/volumes/{}", one.volume)
 }
 
@@ -126,7 +126,7 @@ fn require_unused(spec: &mut Value, mounted: &[Mounted], new: &[String]) {
     assign(spec, &disk::require_unused(new, metadata.as_deref()));
 }
 
-fn push(list: &mut Value, item: Value) {
+pub(super) fn push(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(items) => items.push(item),
         None => *list = json!([item]),

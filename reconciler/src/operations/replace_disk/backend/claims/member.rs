@@ -26,8 +26,10 @@ pub struct Member {
     pub mounted: Vec<Mounted>,
     /// What belongs to each of them.
     pub(crate) found: Vec<Found>,
-    /// In a cancellation, the volumes that it had.
+    /// In a cancellation or a copy, the volumes that it had.
     pub(crate) old: Vec<PersistentVolume>,
+    /// The claims through which a copy reads them.
+    pub(crate) sources: Vec<PersistentVolumeClaim>,
     /// The UID of its GarageNode, and the volumes that this declares.
     pub(crate) declared: Option<(String, Volumes)>,
     pub(crate) has_pod: bool,
@@ -72,6 +74,7 @@ impl Member {
             mounted,
             found,
             old: Vec::new(),
+            sources: Vec::new(),
             declared,
             has_pod,
             node_exists,
@@ -128,6 +131,7 @@ impl Member {
             mounted,
             found,
             old: Vec::new(),
+            sources: Vec::new(),
             declared,
             has_pod: false,
             node_exists: false,

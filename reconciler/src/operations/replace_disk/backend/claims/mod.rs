@@ -4,6 +4,7 @@
 
 mod aside;
 mod back;
+pub mod copy;
 pub mod fresh;
 pub mod helper;
 pub mod kept;
