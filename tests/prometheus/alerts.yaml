@@ -102,7 +102,7 @@ tests:
             exp_annotations:
               runbook: docs/src/full-disk.md#1-find-the-disk
               summary: 2 storage nodes of objects/site-a have no free space.
-              description: Free or add space. A full node misses writes, but Garage acknowledges them and reports no error.
+              description: Free space, or move to larger disks. A full node misses writes, and uploads fail once too many are full.
 
   - name: a member that answers with errors
     interval: 1m
@@ -122,6 +122,26 @@ tests:
               runbook: docs/src/troubleshooting.md#disks-and-members
               summary: A member of objects/site-a is running but returns errors to clients.
               description: The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
+
+  - name: a disk that fails
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_member_disk_failed{namespace="objects",cluster="site-a",pod="holdfast-1",member="site-a-storage-1",kubernetes_node="kn-2",volume="data",fault="Errors"}
+        values: _x5 1x9 stale
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="MemberFails"}
+        values: _x5 1x9 stale
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GarageDiskFailed, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: GarageDiskFailed
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a, member: site-a-storage-1, kubernetes_node: kn-2, volume: data, fault: Errors }
+            exp_annotations:
+              runbook: docs/src/runbook-replace-a-disk.md#if-the-disk-or-the-node-is-dead
+              summary: "The data volume of site-a-storage-1 on Node kn-2 in objects/site-a has failed: Errors."
+              description: "Replace it with kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --new data. If it hangs, if several volumes have failed, or with replication factor 1, follow the DisksHealthy condition instead."
+      - { eval_time: 12m, alertname: GarageMemberFails, exp_alerts: [] }
+      - { eval_time: 16m, alertname: GarageDiskFailed, exp_alerts: [] }
 
   - name: a disk that the check refuses
     interval: 1m
@@ -181,7 +201,90 @@ tests:
             exp_annotations:
               runbook: docs/src/troubleshooting.md#disks-and-members
               summary: Partitions of objects/site-a have lost their write quorum.
-              description: "Bring the storage nodes back immediately, because client writes are failing. kubectl holdfast status shows which nodes are down."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+
+  - name: planned downtime, and outages that only look like it
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="QuorumAtRisk",status="True",reason="PartitionsBelowQuorum"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="Unknown",reason="NotObserved"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="ReplicationFactorRaised",status="False",reason="ClosedToClients"}
+        values: 1x40
+      # The members do not come back with their new secret.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="QuorumAtRisk",status="True",reason="PartitionsBelowQuorum"}
+        values: 1x40
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-b",operation="change-rpc-secret",stage="Running"}
+        values: 0x40
+      # Clients should be served again in this phase.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="QuorumAtRisk",status="True",reason="PartitionsBelowQuorum"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="ReplicationFactorRaised",status="False",reason="Verifying"}
+        values: 1x40
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-c",operation="raise-factor",stage="Running"}
+        values: 0+60x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-d",type="QuorumAtRisk",status="True",reason="DisksRefuseWrites"}
+        values: 1x40
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: GarageQuorumAtRisk
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-c, type: QuorumAtRisk, status: "True", reason: PartitionsBelowQuorum }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "Partitions of objects/site-c have lost their write quorum."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-d, type: QuorumAtRisk, status: "True", reason: DisksRefuseWrites }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "Partitions of objects/site-d have lost their write quorum."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+      - eval_time: 16m
+        alertname: GarageQuorumAtRisk
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-b, type: QuorumAtRisk, status: "True", reason: PartitionsBelowQuorum }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "Partitions of objects/site-b have lost their write quorum."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-c, type: QuorumAtRisk, status: "True", reason: PartitionsBelowQuorum }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "Partitions of objects/site-c have lost their write quorum."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-d, type: QuorumAtRisk, status: "True", reason: DisksRefuseWrites }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "Partitions of objects/site-d have lost their write quorum."
+              description: "Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately."
+      - { eval_time: 35m, alertname: GarageMemberAway, exp_alerts: [] }
+
+  - name: a site that is moving in, and layout changes that wait for blocks
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="MovingIn"}
+        values: 1x40
+      - series: garage_holdfast_storage_nodes{namespace="objects",cluster="site-a",state="silent"}
+        values: 2x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="NodeLocalPoolsReady",status="False",reason="WaitingForData"}
+        values: 1x40
+      - series: garage_holdfast_storage_nodes{namespace="objects",cluster="site-b",state="silent"}
+        values: 0x40
+      # It waits for a member that is down.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="NodeLocalPoolsReady",status="False",reason="WaitingForData"}
+        values: 1x40
+      - series: garage_holdfast_storage_nodes{namespace="objects",cluster="site-c",state="silent"}
+        values: 1x40
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: GarageMemberAway
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-c }
+            exp_annotations:
+              runbook: docs/src/troubleshooting.md#disks-and-members
+              summary: "The members of objects/site-c have not been ready for 30 minutes."
+              description: "The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage."
 
   - name: webhooks that cannot answer
     interval: 1m

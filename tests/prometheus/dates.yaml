@@ -107,6 +107,22 @@ tests:
         values: 1x60
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-a"}
         values: 1772236800x60
+      - series: garage_holdfast_proof_ended_by_restart{namespace="objects",cluster="site-a"}
+        values: 0x60
+      # A rollout ended it.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="FullyReplicated",status="Unknown",reason="NotVerified"}
+        values: 1x60
+      - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-c"}
+        values: 1772236800x60
+      - series: garage_holdfast_proof_ended_by_restart{namespace="objects",cluster="site-c"}
+        values: 1x60
+      # The rebuild ends with a proof.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-d",type="FullyReplicated",status="Unknown",reason="NotVerified"}
+        values: 1x60
+      - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-d"}
+        values: 1772236800x60
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-d",operation="rebuild",stage="Running"}
+        values: 1772323200+60x60
       # None was requested yet.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="FullyReplicated",status="Unknown",reason="NotVerified"}
         values: 1x60
@@ -202,3 +218,37 @@ tests:
               runbook: docs/src/wait.md#wait-for-full-redundancy
               summary: The redundancy of objects/site-d has not been verified recently.
               description: "Request a proof with kubectl holdfast verify when traffic is low."
+
+  - name: a rollout that waits for the long copy of a volume, which then ends
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_service_start_timestamp_seconds{namespace="objects",cluster="site-a"}
+        values: 1772200000x30 stale
+      - series: garage_holdfast_service_phase{namespace="objects",cluster="site-a",operation="OutOfService",phase="Stopped"}
+        values: 1x30 stale
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-a",operation="replace-disk",stage="Running"}
+        values: 1772323200+60x30 stale
+      - series: garage_holdfast_member_rollout_since_timestamp_seconds{namespace="objects",cluster="site-a"}
+        values: 1772200000x120
+    alert_rule_test:
+      - { eval_time: 20m, alertname: GarageHoldLong, exp_alerts: [] }
+      - { eval_time: 20m, alertname: GarageRolloutStands, exp_alerts: [] }
+      - { eval_time: 80m, alertname: GarageRolloutStands, exp_alerts: [] }
+      - eval_time: 100m
+        alertname: GarageRolloutStands
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
+            exp_annotations:
+              runbook: docs/src/upgrade-garage.md#when-the-new-release-does-not-start
+              summary: "The rollout of objects/site-a has not finished a member for two hours."
+              description: "The StorageRolloutReady condition shows what the rollout is waiting for."
+
+  - name: a site that is moving in has had no proof
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="MovingIn"}
+        values: 1x90
+      - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-a"}
+        values: 0x90
+    alert_rule_test:
+      - { eval_time: 80m, alertname: GarageNotVerified, exp_alerts: [] }

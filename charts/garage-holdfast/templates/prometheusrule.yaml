@@ -7,6 +7,11 @@ runbook: {{ print "docs/src/" (last .) | quote }}
 runbook_url: {{ printf "%s/%s" (trimSuffix "/" .) (replace ".md#" (print (dig "runbookExtension" ".md" $values) "#") (last $)) | quote }}
 {{- end }}
 {{- end }}
+{{- /* The sites whose members the operator has stopped together. A change of the factor reports Stalled if that lasts. One of the RPC
+secret has no such reason, so each of its steps gets 15 minutes. */}}
+{{- $downtime := `(garage_holdfast_condition{type="ReplicationFactorRaised",reason=~"ClosedToClients|RollingBack"} == 1 or time() - garage_holdfast_operation_progress_timestamp_seconds{operation="change-rpc-secret",stage="Running"} < 900)` }}
+{{- /* The operations that keep a rollout waiting, and that end with a proof. */}}
+{{- $long := `garage_holdfast_operation_progress_timestamp_seconds{operation=~"replace-disk|rebuild|removal|raise-factor",stage="Running"}` }}
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1
@@ -83,9 +88,11 @@ spec:
               A storage node of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been deferred by the proof for more than an hour.
             description: >-
               Bring the node back. If its repair failed three times, set a new verify-redundancy token.
+        # The copy of a large volume holds its member for as long as it takes, and reports progress.
         - alert: GarageHoldLong
           expr: >-
             (time() - garage_holdfast_service_start_timestamp_seconds > 86400) and on (namespace, cluster) (garage_holdfast_service_phase{operation="OutOfService",phase!="InService"} == 1)
+            unless on (namespace, cluster) time() - garage_holdfast_operation_progress_timestamp_seconds{operation="replace-disk",stage="Running"} < 3600
           for: 5m
           labels:
             severity: warning
@@ -183,6 +190,7 @@ spec:
         - alert: GarageRolloutStands
           expr: >-
             time() - garage_holdfast_member_rollout_since_timestamp_seconds > 7200
+            unless on (namespace, cluster) time() - max_over_time({{ $long }}[1h]) < 3600
           for: 5m
           labels:
             severity: warning
@@ -315,10 +323,27 @@ spec:
             summary: >-
               {{ `{{ $value }}` }} storage nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have no free space.
             description: >-
-              Free or add space. A full node misses writes, but Garage acknowledges them and reports no error.
+              Free space, or move to larger disks. A full node misses writes, and uploads fail once too many are full.
+        # It has no delay, because the disk watcher reports only a fault that has lasted.
+        - alert: GarageDiskFailed
+          expr: >-
+            max by (namespace, cluster, member, kubernetes_node, volume, fault) (garage_holdfast_member_disk_failed) == 1
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "runbook-replace-a-disk.md#if-the-disk-or-the-node-is-dead") | nindent 12 }}
+            summary: >-
+              The {{ `{{ $labels.volume }}` }} volume of {{ `{{ $labels.member }}` }} on Node {{ `{{ $labels.kubernetes_node }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has failed: {{ `{{ $labels.fault }}` }}.
+            description: >-
+              Replace it with kubectl holdfast replace-disk -n {{ `{{ $labels.namespace }} {{ $labels.cluster }} {{ $labels.member }}` }} --new {{ `{{ $labels.volume }}` }}.
+              If it hangs, if several volumes have failed, or with replication factor 1, follow the DisksHealthy condition instead.
         - alert: GarageMemberFails
           expr: >-
             garage_holdfast_condition{type="NodeLocalPoolsReady",reason="MemberFails"} == 1
+            unless on (namespace, cluster) garage_holdfast_member_disk_failed == 1
           for: 2m
           labels:
             severity: critical
@@ -346,9 +371,14 @@ spec:
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has the wrong disks.
             description: >-
               The NodeLocalPoolsReady condition names the disk and the next step. Do not wipe a disk before you have read it.
+        # The reason WaitingForData hides a member that is down, so it counts while a node does not report.
         - alert: GarageMemberAway
           expr: >-
-            sum by (namespace, cluster) (garage_holdfast_condition{type="NodeLocalPoolsReady",status!="True",reason!~"BlocksWithoutMetadata|DiskRefused|MemberFails|NotManaged|OutOfService|RemovalNotManaged|Stopping|Suspended"}) > 0
+            sum by (namespace, cluster) (
+              garage_holdfast_condition{type="NodeLocalPoolsReady",status!="True",reason!~"BlocksWithoutMetadata|DiskRefused|MemberFails|MovingIn|NotManaged|OutOfService|RemovalNotManaged|Stopping|Suspended|WaitingForData"}
+              or garage_holdfast_condition{type="NodeLocalPoolsReady",reason="WaitingForData"} and on (namespace, cluster) garage_holdfast_storage_nodes{state="silent"} > 0
+            ) > 0
+            unless on (namespace, cluster) {{ $downtime }}
           for: 30m
           labels:
             severity: warning
@@ -364,6 +394,7 @@ spec:
         - alert: GarageQuorumAtRisk
           expr: >-
             garage_holdfast_condition{type="QuorumAtRisk",status="True",reason!="NoMajority"} == 1
+            unless on (namespace, cluster) {{ $downtime }}
           for: 1m
           labels:
             severity: critical
@@ -375,10 +406,11 @@ spec:
             summary: >-
               Partitions of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have lost their write quorum.
             description: >-
-              Bring the storage nodes back immediately, because client writes are failing. kubectl holdfast status shows which nodes are down.
+              Client writes are failing. kubectl holdfast status names the nodes that are down, or whose disks are full or have failed. Fix those immediately.
         - alert: GarageProofFell
           expr: >-
             (garage_holdfast_condition{type="FullyReplicated",reason="NotVerified"} == 1) and on (namespace, cluster) (garage_holdfast_verified_timestamp_seconds > 0)
+            unless on (namespace, cluster) (garage_holdfast_proof_ended_by_restart == 1 or {{ $long }})
           for: 30m
           labels:
             severity: warning
@@ -485,6 +517,7 @@ spec:
         - alert: GarageNotVerified
           expr: >-
             time() - garage_holdfast_verified_timestamp_seconds > {{ mul (int $.Values.metrics.prometheusRule.notVerifiedDays) 86400 }}
+            unless on (namespace, cluster) garage_holdfast_condition{type="NodeLocalPoolsReady",reason="MovingIn"} == 1
           for: 1h
           labels:
             severity: warning
