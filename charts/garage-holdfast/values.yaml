@@ -36,8 +36,8 @@ members:
   # tested with. Existing sites keep their version.
   garageTag: null
   # Run the operator's image as an init container in each new Garage Pod. It checks the disks before Garage starts,
-  # and keeps a member that was down from deleting data that was written in the meantime. Defaults to true. Set to
-  # false if the storage Nodes cannot pull that image.
+  # and keeps a member that was down from deleting data that was written in the meantime. The disk watcher runs that
+  # image too. Defaults to true. Set to false if the storage Nodes cannot pull it.
   postponeLifecycle: null
   # Let the operator create Pods: the next Pod of each member as a dry run, so that it stops no member whose Pod would be
   # refused, those that check new disks, and those that make a drain wait for a pool. Set to false if a policy lets only
@@ -48,7 +48,7 @@ members:
 # What the operator may do to cluster-wide objects during a disk replacement or a rebuild. Without these, such a step
 # waits for an administrator, or for the plugin, which uses its user's credentials.
 diskReplacement:
-  # Patch any PersistentVolume: to set its reclaim policy to Retain, and to give it back after a cancellation.
+  # Patch any PersistentVolume: to set its reclaim policy to Retain, to give it back after a cancellation, and to copy it.
   patchVolumes: false
   # Taint the Node of a member as out of service, once a user who can edit the GarageCluster confirms that it is off.
   taintNodes: false
