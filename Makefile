@@ -255,6 +255,9 @@ soak-kubelets: # A pool on real kubelets, on the oldest and on a newer Kubernete
 soak-drains: # Members on claims on real kubelets: the shortest manifest, drains, holds and dead Nodes
 	tests/suite.sh kubelet_defaults kubelet_claims
 
+soak-watcher: # Real kubelets with production waits: each failure of a disk, heavy writes, full disks, and old snapshots on all members
+	tests/suite.sh kubelet_disks kubelet_disks_pool kubelet_full
+
 soak-unattended: # Real kubelets: a start without the operator, a replacement after one apply, and a rebuild whose plugin is killed
 	tests/suite.sh kubelet_unattended
 

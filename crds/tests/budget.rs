@@ -55,7 +55,6 @@ fn database(node_id: NodeId) -> DatabaseRecord {
             lower_since: None,
         }),
         suspected_loss: None,
-        loss_accepted_at: Some(time()),
     }
 }
 
@@ -112,6 +111,7 @@ fn full(moment: Moment) -> Redundancy {
                 block_repair_progress: (Some(node_id) == ids().next()).then(|| "x".repeat(64)),
             })
             .collect(),
+        loss_accepted_at: Some(time()),
         databases: local.iter().copied().map(database).collect(),
         verification: Some(Verification {
             oldest_scan_at: Some(time()),

@@ -253,7 +253,7 @@ impl<'a> Planner<'a> {
         let edits_member = |action: &Action| matches!(action, Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode);
         let cluster = &input.observation.kubernetes.cluster;
         // U11: so do larger ones. Garage can also lose a layout that it writes to a full disk.
-        let is_copying = cluster.copies_volumes()
+        let is_copying = cluster.awaits_copy()
             && cluster.rebuild().is_under_way()
             && cluster
                 .member_rebuild()

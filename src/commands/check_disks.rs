@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use garage_holdfast::disks::read::{
-    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, any, at, has, has_blocks, has_database, identity,
-    if_present, is_open,
+    DATA_LAYOUT, DATA_MARKER, REPLACED_DATA_LAYOUT, UNFINISHED_COPY, any, at, has, has_blocks, has_database,
+    identity, if_present, is_open,
 };
 use garage_holdfast::disks::snapshots;
 use holdfast_crds::ids::NodeId;
@@ -95,6 +95,11 @@ fn check(args: &Args, now: Time) -> Report {
 }
 
 fn run(args: &Args, here: &Place, list: Option<&List>, now: Time) -> io::Result<Report> {
+    if any(args.data_dirs.iter().chain([&args.metadata_dir]), |it| has(it, UNFINISHED_COPY))? {
+        let why = "a volume has an unfinished copy, and the data is still on the old one. Delete the claims whose names end with -copied, \
+           and see 'Go back to an old volume' in the manual";
+        return Err(io::Error::other(why));
+    }
     let (metadata, disks) = (&args.metadata_dir, read(args)?);
     let decision = if args.gateway {
         start::decide_for_gateway(&disks, here)

@@ -14,11 +14,11 @@ use nix::unistd::{geteuid, syncfs};
 
 use super::change::{NODE_KEY, require, require_stopped, space, sync};
 use super::prepare::was_used;
-use super::read::{DATA_MARKER, PROBE, at, identity, if_present};
+use super::read::{DATA_MARKER, PROBE, UNFINISHED_COPY, at, identity, if_present};
 
 /// The file in a new directory that names its copy.
 const STAMP: &str = ".holdfast-copy";
-const SKIPPED: [&str; 3] = [STAMP, PROBE, "lost+found"];
+const SKIPPED: [&str; 4] = [STAMP, UNFINISHED_COPY, PROBE, "lost+found"];
 /// Garage does not start as this member without these, so they come when everything else is on the disk.
 const LAST: [&str; 3] = [DATA_MARKER, "node_key.pub", NODE_KEY];
 /// Blocks are small files, so several are in flight.
@@ -49,8 +49,10 @@ pub(crate) fn run(task: &Copying, progress: &Progress, lines: &mut Vec<String>) 
         progress.total.fetch_add(size, Relaxed);
     }
     for (old, new) in pairs() {
-        fs::write(new.join(STAMP), &task.stamp).map_err(|error| at(new, &error))?;
-        sync(&new.join(STAMP))?;
+        for name in [UNFINISHED_COPY, STAMP] {
+            fs::write(new.join(name), &task.stamp).map_err(|error| at(new, &error))?;
+            sync(&new.join(name))?;
+        }
         sync(new)?;
         copy_all(
             entries(old)?.into_iter().filter(|it| !is_among(it, &SKIPPED) && !is_among(it, &LAST)).collect(),
@@ -61,6 +63,10 @@ pub(crate) fn run(task: &Copying, progress: &Progress, lines: &mut Vec<String>) 
     require_stopped(task.metadata.as_ref())?;
     for (old, new) in pairs() {
         copy_all(entries(old)?.into_iter().filter(|it| is_among(it, &LAST)).collect(), new, progress)?;
+    }
+    for (_, new) in pairs() {
+        fs::remove_file(new.join(UNFINISHED_COPY)).map_err(|error| at(new, &error))?;
+        sync(new)?;
     }
     lines.push(format!("Copied {}.", decimal_size(progress.done.load(Relaxed))));
     Ok(())

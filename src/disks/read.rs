@@ -17,6 +17,8 @@ pub const REPLACED_DATA_LAYOUT: &str = "data_layout.replaced";
 
 /// The file that the disk watcher writes in each volume.
 pub const PROBE: &str = ".holdfast-probe";
+/// U11: the file in a volume to which an old one is still being copied.
+pub const UNFINISHED_COPY: &str = ".holdfast-copying";
 
 /// The database of each engine.
 const DATABASES: [&str; 3] = ["db.lmdb", "db.sqlite", "db.fjall"];

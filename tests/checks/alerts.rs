@@ -211,6 +211,7 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
                 || ContentReason::ALL.iter().any(|r| r.as_str() == w)
                 || RebuildReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
+                || holdfast_crds::reports::conditions::FactorReason::ALL.iter().any(|r| r.as_str() == w)
                 || holdfast_crds::reports::conditions::GatewayReason::ALL.iter().any(|r| r.as_str() == w)
                 || holdfast_crds::reports::conditions::FederationReason::ALL.iter().any(|r| r.as_str() == w)
         });

@@ -28,7 +28,8 @@ pub fn manifest(node: &str, set: &str) -> Result<String> {
     manifest_of(node, set, CLASS, VOLUMES)
 }
 
-fn manifest_of(node: &str, set: &str, name: &str, volumes: [(&str, u64); 2]) -> Result<String> {
+/// The same with the name of another StorageClass, and other sizes.
+pub fn manifest_of(node: &str, set: &str, name: &str, volumes: [(&str, u64); 2]) -> Result<String> {
     let class = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
         "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer",

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::disk_watch::restored::a_proof_deletes_no_block_after_a_restore_that_no_status_shows;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::disks::Disks;
 use holdfast_tests::bed::{self, Bed, assets};
@@ -23,6 +24,7 @@ pub(crate) fn suite() -> Suite {
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Ci, corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible),
+            test!(Ci, a_proof_deletes_no_block_after_a_restore_that_no_status_shows),
             test!(Soak, the_last_intact_copy_is_passed_on_before_its_disk_is_replaced),
         ],
     )

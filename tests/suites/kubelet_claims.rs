@@ -52,6 +52,7 @@ pub(crate) fn suite() -> Suite {
     Suite::on_real_kubelets(vec![
         test!(Ci, the_example_comes_up_and_serves_clients_through_its_service),
         test!(Ci, the_example_leaks_nothing_and_survives_a_power_cut),
+        test!(Ci, a_read_only_disk_is_named_and_a_broken_watcher_stops_nothing),
         test!(Ci, a_mistyped_image_permits_no_drain),
         test!(Ci, two_nodes_are_drained_and_rebooted_in_a_row_under_writes),
         test!(Ci, a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
@@ -167,8 +168,8 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
         json!({"rpcTimeout": "10s"}),
         json!({"resources": {"requests": {"cpu": CPU}, "limits": {"memory": "1Gi"}}}),
     );
-    // Three members, and the trial of a move to another Node: two containers of 64Mi. Each Pod also has 32Mi for the injected one.
-    quota["limits.memory"] = format!("{}Mi", 3 * (1024 + 32) + 2 * 64 + 32).into();
+    // Three members with their watchers, and the trial of a move to another Node: two containers of 64Mi. Each Pod also has 32Mi for the injected one.
+    quota["limits.memory"] = format!("{}Mi", 3 * (1024 + 64 + 32) + 2 * 64 + 32).into();
     policies::set_quota(&bed, &site.namespace, &quota).await?;
     admin
         .edit(json!({"network": network, "storage": storage, "updateStrategy": {"type": "OnDelete"}}))
@@ -204,6 +205,13 @@ async fn the_example_leaks_nothing_and_survives_a_power_cut(_: Arc<Bed>) -> Test
         scenario.nodes.shell(node, &sync).await?;
     }
     defaults::survives_a_power_cut(&scenario.admin, &scenario.nodes, &names, &scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn a_read_only_disk_is_named_and_a_broken_watcher_stops_nothing(_: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    crate::disk_watch::faults::short_form(&scenario.admin, &scenario.nodes, &scenario.load).await?;
     *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }

@@ -13,6 +13,7 @@ mod clients;
 mod content;
 mod defaults;
 mod disk_failures;
+mod disk_watch;
 mod factor;
 mod federation;
 mod federation_turns;
@@ -89,6 +90,9 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("writes", writes::suite()),
         ("kubelet", kubelet::suite()),
         ("kubelet_defaults", defaults::suite()),
+        ("kubelet_disks", disk_watch::on_claims()),
+        ("kubelet_disks_pool", disk_watch::in_a_pool()),
+        ("kubelet_full", disk_watch::without_a_failure()),
         ("kubelet_copies", kubelet_copies::suite()),
         ("agent", agent::suite()),
         ("bed", bed::suite()),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::disk_watch::full::three_full_disks_are_copied_to_larger_ones;
 use crate::steps::{Admin, Result, WITHIN, eventually};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
@@ -23,6 +24,7 @@ pub(crate) fn suite() -> Suite {
         vec![
             test!(Soak, a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load),
             test!(Soak, a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_pruned),
+            test!(Ci, three_full_disks_are_copied_to_larger_ones),
             // This one is last, because it leaves free volumes.
             test!(Ci, a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims),
         ],

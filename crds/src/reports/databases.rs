@@ -24,8 +24,6 @@ pub struct DatabaseRecord {
     pub latest: Option<Counts>,
     /// Set while its metadata may be lost.
     pub suspected_loss: Option<SuspectedLoss>,
-    /// When an administrator last accepted a loss. Older block files may be deleted although no metadata knows them.
-    pub loss_accepted_at: Option<Time>,
 }
 
 /// The engine and size of a metadata database.

@@ -8,6 +8,8 @@ use crate::reports::status::Time;
 pub const CONTAINER: &str = "holdfast-watch-disks";
 /// The subcommand that runs in it.
 pub const COMMAND: &str = "watch-disks";
+/// Its port, unless another container of the Pod declares that.
+pub const FIRST_PORT: u16 = 3909;
 /// The name of its port.
 pub const PORT_NAME: &str = "holdfast-disks";
 

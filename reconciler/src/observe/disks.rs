@@ -19,7 +19,7 @@ pub struct Disks {
     pub(crate) untested: Vec<String>,
     /// A member has a disk watcher.
     pub(crate) are_watched: bool,
-    /// The block files of the node whose blocks repair is next, if it has a disk watcher.
+    /// The block files of each node that has a disk watcher.
     pub(crate) files: BTreeMap<NodeId, Files>,
 }
 
@@ -90,6 +90,11 @@ impl Writes {
         self.bytes == then.bytes && self.attempts >= then.attempts
     }
 
+    /// Whether only one of the counters has risen. Reads of a missing block and uploads of a known one must not add up to a fault.
+    pub(crate) const fn has_other_cause_since(self, then: Self) -> bool {
+        (self.attempts > then.attempts) != (self.refused > then.refused)
+    }
+
     /// N212: whether it has been asked to store blocks since `then`, and has only answered with errors.
     pub const fn refuses_since(self, then: Self) -> bool {
         self.is_stuck_since(then)
@@ -110,7 +115,9 @@ pub(crate) fn refusing(
         let Some(node) = core.nodes.get(id).filter(|it| it.is_up) else { return false };
         let mut partitions = [node.data_partition, node.metadata_partition].into_iter().flatten();
         disks.fault(*id).is_some()
-            || disks.are_full.get(id).copied().unwrap_or_else(|| partitions.any(|it| it.available < BLOCK))
+            || disks.are_full.get(id).copied().unwrap_or_else(|| {
+                partitions.any(|it| it.available < BLOCK && !super::evaluate::has_room(it))
+            })
     };
     all.filter(refuses).collect()
 }

@@ -4,6 +4,7 @@
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
+use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::operations::requests::{ReplaceRequest, RequestKind, RequestToken};
 use holdfast_crds::reports::conditions::{OutOfServiceReason, PoolsReason};
 use holdfast_crds::reports::status::{NodeLocalService, Verification};
@@ -156,6 +157,16 @@ pub fn release(site: &SiteView) -> Result<Plan, Error> {
     let Some(held) = site.cluster.annotation(key::OUT_OF_SERVICE) else {
         return Err(Error::nothing(format!("{} has no hold to release", site.name())));
     };
+    if site
+        .cluster
+        .disk_replacement()
+        .is_some_and(|it| it.copies && it.halted.is_none() && it.step < Step::Release)
+    {
+        return Err(Error::refused(format!(
+            "the volumes of {held} are being copied; to start it on its old ones, run `kubectl holdfast cancel{}`",
+            site.arguments()
+        )));
+    }
     let acknowledged =
         site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).map(|_| key::ACKNOWLEDGE_UNVERIFIED);
     let mut plan = plan(

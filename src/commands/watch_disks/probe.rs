@@ -163,6 +163,9 @@ impl Disk {
         self.files = files;
         let unless_empty = |state| if self.files.is_some() { state } else { State::Empty };
         let space = self.access(|| Ok(statvfs(&self.path)?))?;
+        if self.is_written && space.files() > 0 && space.files_available() == 0 {
+            return Err(io::Error::new(ErrorKind::StorageFull, "it has no free inode"));
+        }
         let is_as_before = self.free == Some(space.blocks_free().into())
             && !(self.is_written && space.flags().contains(FsFlags::ST_RDONLY));
         if self.may_sleep && is_as_before {

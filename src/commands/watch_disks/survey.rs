@@ -136,7 +136,8 @@ fn survey(directories: &[PathBuf], request: SurveyRequest) -> io::Result<Finding
     directories.iter().try_for_each(|it| walk(it, 2, &mut take))?;
     let since = newest.last().map(|it| it.block.written_at.plus_seconds(-UNSYNCED));
     for found in newest.iter().filter(|it| request.reads_newest && Some(it.block.written_at) >= since) {
-        if damaged.len() < MOST_DAMAGED && !has_its_content(found)? {
+        // A single read error does not count, because a scrub would not confirm it.
+        if damaged.len() < MOST_DAMAGED && !has_its_content(found)? && !has_its_content(found)? {
             damaged.push(found.clone());
         }
     }

@@ -1,8 +1,9 @@
-//! Whether NetworkPolicies let the operator reach the Admin API of a site (N102). Pure.
+//! Whether NetworkPolicies let the operator reach the Admin API and the disk watchers of a site (N102). Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::names::label;
+use holdfast_crds::storage::watch;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
 use serde::Deserialize as _;
@@ -50,7 +51,7 @@ fn obstacles<'a>(
     (direction, rules, peers): (&str, &str, &str),
     own: &End<'_>,
     peer: &End<'_>,
-    port: i64,
+    (port_name, port): (&str, i64),
 ) -> Vec<&'a Value> {
     let is_peer = |entry: &Value| {
         let in_namespace = match &entry["namespaceSelector"] {
@@ -63,7 +64,7 @@ fn obstacles<'a>(
     let is_port = |entry: &Value| {
         let covers = match entry["port"].as_i64() {
             Some(first) => (first..=entry["endPort"].as_i64().unwrap_or(first)).contains(&port),
-            None => entry["port"].is_null() || entry["port"] == ADMIN_PORT_NAME,
+            None => entry["port"].is_null() || entry["port"] == port_name,
         };
         covers && entry["protocol"].as_str().is_none_or(|protocol| protocol == "TCP")
     };
@@ -93,19 +94,24 @@ pub(crate) fn warnings(inventory: &Inventory, cluster: &Value) -> BTreeSet<Strin
             let member = End::new(inventory, namespace(pod), &pod["metadata"]["labels"]);
             let port = items(&garage_container(pod)["ports"]).find(|it| it["name"] == ADMIN_PORT_NAME);
             let port = port.and_then(|it| it["containerPort"].as_i64()).unwrap_or(DEFAULT_ADMIN_PORT);
-            let mut policies =
-                obstacles(&inventory.policies, ("Ingress", "ingress", "from"), &member, &operator, port);
-            policies.extend(obstacles(
-                &inventory.policies,
-                ("Egress", "egress", "to"),
-                &operator,
-                &member,
-                port,
-            ));
-            if !policies.is_empty() {
+            let watcher = ((watch::PORT_NAME, watch::FIRST_PORT.into()), "not verify their data");
+            let needed = [((ADMIN_PORT_NAME, port), "neither reconnect them nor manage buckets"), watcher];
+            for (named @ (_, port), loss) in needed {
+                let mut policies =
+                    obstacles(&inventory.policies, ("Ingress", "ingress", "from"), &member, &operator, named);
+                policies.extend(obstacles(
+                    &inventory.policies,
+                    ("Egress", "egress", "to"),
+                    &operator,
+                    &member,
+                    named,
+                ));
+                if policies.is_empty() {
+                    continue;
+                }
                 found.insert(format!(
-                    "{}: no rule lets this operator reach port {port} of the members, so it could neither reconnect them nor manage \
-                     buckets. Allow that for Pods with {}={} in namespace {place}",
+                    "{}: no rule lets this operator reach port {port} of the members, so it could {loss}. \
+                     Allow that for Pods with {}={} in namespace {place}",
                     policies.into_iter().map(title).collect::<Vec<_>>().join(", "),
                     label::APP_NAME,
                     label::APP_NAME_HOLDFAST

@@ -422,14 +422,15 @@ fn a_network_policy_is_named_unless_it_admits_the_operator_to_the_admin_port() {
     let pods = |name: &str| json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app.kubernetes.io/name": name}}});
     for (rule, expected) in [
         (json!({"from": [from("operators")], "ports": [{"port": 3903}]}), true),
-        (json!({"from": [from("garage-holdfast")], "ports": [{"port": 3903}]}), false),
+        (json!({"from": [from("garage-holdfast")], "ports": [{"port": 3903}]}), true),
+        (json!({"from": [from("garage-holdfast")], "ports": [{"port": 3903}, {"port": 3909}]}), false),
         (json!({"from": [from("garage-holdfast")], "ports": [{"port": 3900}]}), true),
         (json!({"from": [{"podSelector": {}}]}), true),
         (json!({"from": [pods("garage-operator")]}), true),
         (json!({"from": [pods("garage-holdfast")]}), false),
         (json!({"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}), true),
-        (json!({"ports": [{"port": "admin"}]}), false),
-        (json!({"ports": [{"port": 3900, "endPort": 3903}]}), false),
+        (json!({"ports": [{"port": "admin"}, {"port": "holdfast-disks"}]}), false),
+        (json!({"ports": [{"port": 3900, "endPort": 3909}]}), false),
         (json!({"ports": [{"port": 3903, "protocol": "UDP"}]}), true),
         (json!({}), false),
     ] {

@@ -5,10 +5,12 @@ use holdfast_crds::operations::gateways;
 use holdfast_crds::operations::operation::{Activity, Kind};
 use holdfast_crds::operations::replace_disk::Step;
 use holdfast_crds::operations::rpc_secret::RpcSecretPhase;
-use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, PoolsReason, QuorumReason};
+use holdfast_crds::reports::conditions::{
+    ConditionType, DisruptionReason, FullyReplicatedReason, PoolsReason, QuorumReason,
+};
 use holdfast_crds::reports::details::{DiskFault, FailedDisk};
 use holdfast_crds::reports::explain::Urgency;
-use holdfast_crds::reports::status::{NodeLocalService, Time};
+use holdfast_crds::reports::status::{NodeLocalService, Phase, Time};
 use holdfast_crds::resources::node::GarageNode;
 
 use holdfast_reconciler::site_requests::notice::{Notice, Reason};
@@ -295,6 +297,10 @@ impl<'a> Overview<'a> {
                 it.step > Step::Hold && !it.copies && it.successor.is_none() && !it.is_over(cluster)
             });
         let has_missed = proof.and_then(|it| it.evidence.as_ref()?.missed_writes_node_id).is_some();
+        let was_away = proof.is_some_and(|it| {
+            it.phase == Phase::Idle && it.verified_at.is_some() && it.ended_by_restart.is_none()
+        }) && cluster
+            .has_reason(ConditionType::DisruptionAllowed, DisruptionReason::CatchingUp);
         let signs = [
             (status.block_errors.is_some_and(|it| it > 0), "a copy is missing"),
             (
@@ -306,7 +312,7 @@ impl<'a> Overview<'a> {
                 is_refilled || cluster.factor_change_under_way().is_some(),
                 "a copy is missing until the refill ends",
             ),
-            (has_missed || !cluster.full_disks().is_empty(), "a member may have missed writes"),
+            (has_missed || was_away || !cluster.full_disks().is_empty(), "a member may have missed writes"),
         ];
         signs.into_iter().find_map(|(shows, what)| shows.then_some(what))
     }

@@ -122,7 +122,7 @@ fn a_replacement_fits_on_one_screen_and_says_that_clients_are_served() {
     let expected = "\
 objects/site-a  Degraded
 Clients served:  yes: 2 of 3 storage nodes are up
-Data verified:   no: FullyReplicated/NotVerified
+Data verified:   no: a copy is unavailable; FullyReplicated/NotVerified
 Running:         replace-disk: DiskReplaced/Replacing (last progress 5m ago)
 Needs you:       nothing
 
@@ -170,7 +170,7 @@ fn a_site_without_a_layout_is_not_told_to_replace_a_disk() {
         let new = without(set(old.clone(), "status.phase", json!("Pending")), "QuorumAtRisk");
         assert!(long(old).contains("replace-disk"), "{reason}");
         assert!(!long(new.clone()).contains("replace-disk"), "{reason}");
-        let text = answers(new, "unknown", "no");
+        let text = answers(new, "unknown", "not checked");
         assert!(text.contains(reason) && !line(&text, "Next:").contains("kubectl"), "{text}");
     }
 }
@@ -196,7 +196,7 @@ fn a_healthy_site_needs_nothing_but_a_proof() {
         ["nothing", "nothing", "Nothing."]
     );
     let new = with(healthy(), "FullyReplicated/NotVerified DisruptionAllowed/CatchingUp");
-    let text = answers(new, "yes", "no");
+    let text = answers(new, "yes", "not checked");
     assert!(
         line(&text, "Next:").starts_with("Verify the data with `kubectl") && text.contains("CatchingUp"),
         "{text}"
@@ -240,7 +240,11 @@ fn what_is_not_observed_is_unknown() {
     answers(with(healthy(), "FullyReplicated/NotObserved"), "unknown", "unknown");
     answers(with(healthy(), "NodeLocalPoolsReady/NotObserved"), "unknown", "yes");
     answers(set(healthy(), "spec.maintenance", json!({"suspended": true})), "unknown", "yes");
-    answers(noticed(with(healthy(), "FullyReplicated/NotVerified"), Reason::NodeDown), "unknown", "no");
+    answers(
+        noticed(with(healthy(), "FullyReplicated/NotVerified"), Reason::NodeDown),
+        "unknown",
+        "not checked",
+    );
     let text =
         answers(set(healthy(), "status.redundancy.nodes.2.observed", json!(false)), "unknown", "unknown");
     assert!(line(&text, "fast/kn-3").starts_with("unknown"), "{text}");
@@ -368,4 +372,59 @@ fn a_message_cannot_control_the_terminal_or_add_a_line() {
     let site = set(site, "status.conditions.4.message", json!("a\x1b[2J\nNext: b"));
     let text = text(set(site, "status.phase", json!("\x1b[2J")));
     assert!(!text.contains('\x1b') && text.matches("\nNext:").count() == 1, "{text:?}");
+}
+
+#[test]
+fn a_missing_copy_is_told_from_one_that_was_not_checked() {
+    let unproven = || with(healthy(), "FullyReplicated/NotVerified");
+    assert!(answers(unproven(), "yes", "not checked").contains("nothing is known to be missing"));
+    assert!(
+        answers(set(unproven(), "status.blockErrors", json!(1)), "yes", "no").contains("a copy is missing")
+    );
+    let returned = set(
+        with(unproven(), "DisruptionAllowed/CatchingUp"),
+        "status.redundancy.verification.phase",
+        json!("Idle"),
+    );
+    answers(returned.clone(), "yes", "no");
+    answers(
+        set(returned, "status.redundancy.verification.endedByRestart", json!(true)),
+        "yes",
+        "not checked",
+    );
+}
+
+#[test]
+fn a_failed_disk_comes_first_and_ends_the_proof() {
+    let disk =
+        json!({"member": "fast/kn-2", "node": "kn-2", "podUid": "u", "volume": "data", "fault": "Errors"});
+    let site = with(healthy(), "NodeLocalPoolsReady/MemberFails DisksHealthy/DiskFailed");
+    let details = json!({"failedDisks": [disk], "failingMembers": ["fast/kn-2"]});
+    let text = answers(set(site, "status.details", details), "yes", "no");
+    assert!(line(&text, "Needs you:").contains("DiskFailed") && !text.contains("MemberFails"), "{text}");
+    assert!(line(&text, "fast/kn-2").starts_with("disk failed"), "{text}");
+}
+
+#[test]
+fn a_site_with_full_disks_serves_only_reads() {
+    answers(
+        with(healthy(), "QuorumAtRisk/DisksRefuseWrites FullyReplicated/NotObserved"),
+        "reads only",
+        "unknown",
+    );
+}
+
+#[test]
+fn a_site_that_is_moving_in_needs_nothing() {
+    let site = with(
+        set(healthy(), "status.readyReplicas", json!(0)),
+        "NodeLocalPoolsReady/MovingIn FullyReplicated/NotObserved",
+    );
+    let details = json!({"inOldPods": ["fast/kn-1", "fast/kn-2", "fast/kn-3"]});
+    let text = answers(set(site, "status.details", details), "unknown", "not checked");
+    assert_eq!(
+        ["Running:", "Needs you:"].map(|it| line(&text, it)),
+        ["moving in: 0 of 3 members", "nothing"],
+        "{text}"
+    );
 }

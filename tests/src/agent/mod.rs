@@ -215,7 +215,8 @@ impl Agent {
     /// The main process of a Pod's (first) container, while it runs: for signals, and for `nsenter` into
     /// its namespaces.
     pub fn pid_of(&self, namespace: &str, name: &str) -> Option<Pid> {
-        self.pod(namespace, name)?.containers.into_iter().find_map(|container| container.pid)
+        let containers = self.pod(namespace, name)?.containers.into_iter();
+        containers.filter(|it| it.name != "holdfast-watch-disks").find_map(|it| it.pid)
     }
 
     /// Sends a signal to the main process of a Pod's (first) container.

@@ -827,6 +827,44 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              diskWatch:
+                properties:
+                  enabled:
+                    type: boolean
+                  letDisksSleep:
+                    type: boolean
+                  resources:
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: array
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               extraContainers:
                 items:
                   properties:
@@ -2050,7 +2088,55 @@ spec:
                     - position
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  failedDisks:
+                    items:
+                      properties:
+                        fault:
+                          enum:
+                          - Errors
+                          - ReadOnly
+                          - Hanging
+                          - Emptied
+                          - RefusesWrites
+                          type: string
+                        member:
+                          type: string
+                        node:
+                          type: string
+                        nodeId:
+                          pattern: ^[0-9a-f]{64}$
+                          type: string
+                        podUid:
+                          type: string
+                        volume:
+                          type: string
+                      required:
+                      - fault
+                      - member
+                      - node
+                      - podUid
+                      - volume
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                   failingMembers:
+                    items:
+                      type: string
+                    type: array
+                  fullDisks:
+                    items:
+                      properties:
+                        member:
+                          type: string
+                        volume:
+                          type: string
+                      required:
+                      - member
+                      - volume
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  inOldPods:
                     items:
                       type: string
                     type: array
@@ -2379,6 +2465,8 @@ spec:
                   completedAt:
                     format: date-time
                     type: string
+                  copies:
+                    type: boolean
                   current:
                     type: string
                   engine:
@@ -2388,6 +2476,8 @@ spec:
                     type: integer
                   next:
                     properties:
+                      keepsMetadata:
+                        type: boolean
                       member:
                         type: string
                       nodeId:
@@ -2775,6 +2865,9 @@ spec:
                         latest:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        lossAcceptedAt:
+                          format: date-time
+                          type: string
                         nodeId:
                           pattern: ^[0-9a-f]{64}$
                           type: string
@@ -2973,6 +3066,8 @@ spec:
                       currentNodeId:
                         pattern: ^[0-9a-f]{64}$
                         type: string
+                      endedByRestart:
+                        type: boolean
                       evidence:
                         properties:
                           blockErrorsBaseline:
@@ -3719,6 +3814,48 @@ spec:
                       skipCRD:
                         description: If true, Garage does not create or update its discovery CRD.
                         type: boolean
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              diskWatch:
+                description: The container that tests the volumes of each storage member.
+                properties:
+                  enabled:
+                    description: Whether it runs. Defaults to true.
+                    type: boolean
+                  letDisksSleep:
+                    description: Test a volume only after something else was written to it, so that an idle hard disk can sleep. Defaults to false.
+                    type: boolean
+                  resources:
+                    description: Its resources. By default, it has small amounts of those that the garage container has.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: array
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -7732,8 +7869,69 @@ spec:
                     - position
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  failedDisks:
+                    description: The volumes that have failed.
+                    items:
+                      description: An entry of `status.details.failedDisks`.
+                      properties:
+                        fault:
+                          description: What is wrong.
+                          enum:
+                          - Errors
+                          - ReadOnly
+                          - Hanging
+                          - Emptied
+                          - RefusesWrites
+                          type: string
+                        member:
+                          description: Its member.
+                          type: string
+                        node:
+                          description: The Node on which it runs.
+                          type: string
+                        nodeId:
+                          description: The identity of that member.
+                          pattern: ^[0-9a-f]{64}$
+                          type: string
+                        podUid:
+                          description: The UID of the Pod in which the fault was seen.
+                          type: string
+                        volume:
+                          description: "The name of the volume in that Pod: `metadata`, `data` or `data-K`."
+                          type: string
+                      required:
+                      - fault
+                      - member
+                      - node
+                      - podUid
+                      - volume
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                   failingMembers:
                     description: The members that run, but fail client requests or miss writes.
+                    items:
+                      type: string
+                    type: array
+                  fullDisks:
+                    description: The disks with so little free space that no proof can complete.
+                    items:
+                      description: An entry of `status.details.fullDisks`.
+                      properties:
+                        member:
+                          description: Its member.
+                          type: string
+                        volume:
+                          description: "`metadata`, or `data` for all data volumes together."
+                          type: string
+                      required:
+                      - member
+                      - volume
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  inOldPods:
+                    description: The members that are moving in, and whose Garage still runs in its old Pod.
                     items:
                       type: string
                     type: array
@@ -8154,6 +8352,9 @@ spec:
                     description: When it completed.
                     format: date-time
                     type: string
+                  copies:
+                    description: It began on a site with a full disk, and copies each member's volumes to larger ones.
+                    type: boolean
                   current:
                     description: The member that is being rebuilt.
                     type: string
@@ -8167,6 +8368,9 @@ spec:
                   next:
                     description: The turn that may begin now.
                     properties:
+                      keepsMetadata:
+                        description: Whether its metadata claim stays. Only a rebuild that copies has such turns.
+                        type: boolean
                       member:
                         description: The member.
                         type: string
@@ -8666,6 +8870,10 @@ spec:
                           description: The exact counts as last seen.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        lossAcceptedAt:
+                          description: When an administrator last accepted a loss. Older block files may be deleted although no metadata knows them.
+                          format: date-time
+                          type: string
                         nodeId:
                           description: The node's identity.
                           pattern: ^[0-9a-f]{64}$
@@ -8910,6 +9118,9 @@ spec:
                         description: The node that is being repaired.
                         pattern: ^[0-9a-f]{64}$
                         type: string
+                      endedByRestart:
+                        description: True if only restarts by the operator have ended the last proof, so that nothing is known to be missing.
+                        type: boolean
                       evidence:
                         description: The internal state of the running proof. If its format is not recognized, the proof restarts.
                         properties:

@@ -91,6 +91,14 @@ impl Disk<'_> {
                  'Work on a disk with downtime' in the manual"
             ));
         };
+        // Garage reports the space of several paths together, and each is copied to its own new volume.
+        let mut written = self.volumes.iter().filter(|it| self.volumes.len() > 1 && !it.read_only);
+        if let Some(volume) = written.find(|it| bound(self.node, it) >= self::size(it)) {
+            return Err(format!(
+                "the {what} disk of {member} is full, and its volume {} would not grow; raise the size of every data path",
+                volume.name
+            ));
+        }
         let stored = match self.usage.zip(self.node.node_id()) {
             Some((it, id)) if self.is_directory() && what != METADATA => {
                 fit::Disk::of(cluster, id, it.available, it.total).stored

@@ -148,6 +148,11 @@ impl GarageCluster {
         }
     }
 
+    /// U11: whether the claims and the capacities wait for a copy. After a cancellation they may grow in place.
+    pub fn awaits_copy(&self) -> bool {
+        self.copies_volumes() && !self.has_cancelled_turn()
+    }
+
     /// The state of its rolling rebuild.
     pub fn rebuild(&self) -> State {
         let record = self.member_rebuild();

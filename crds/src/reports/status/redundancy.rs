@@ -42,6 +42,8 @@ pub struct Redundancy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub databases: Vec<DatabaseRecord>,
+    /// When an administrator last accepted a loss of metadata. Older block files may be deleted although no metadata knows them.
+    pub loss_accepted_at: Option<Time>,
 }
 
 /// The state of automatic proofs.

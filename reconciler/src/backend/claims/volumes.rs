@@ -206,7 +206,7 @@ pub(super) fn plan(
         // A claim that a rebuild replaces need not grow.
         let cluster = &input.observation.kubernetes.cluster;
         if rebuild::has_other_class(claim, wanted) && cluster.rebuild().allows_changes()
-            || cluster.copies_volumes()
+            || cluster.awaits_copy()
         {
             continue;
         }
@@ -237,7 +237,7 @@ pub(crate) fn note(warnings: &mut Vec<String>, site: &Site, input: &Input<'_>) {
     let volumes = site.claims.iter().flat_map(|member| {
         member.volumes.iter().flat_map(Volumes::all).map(|volume| (volume.claim_name(member.name()), volume))
     });
-    let mut small = volumes.filter(|_| !input.observation.kubernetes.cluster.copies_volumes()).filter_map(|(name, volume)| {
+    let mut small = volumes.filter(|_| !input.observation.kubernetes.cluster.awaits_copy()).filter_map(|(name, volume)| {
         let (claim, asked) = (input.observation.kubernetes.claims.get(&name)?, volume.managed()?.size.as_str());
         let has = size(claim).filter(|has| amount(has) < amount(asked))?;
         Some(match input.memory.unexpanded.get(&name).filter(|it| it.size == asked) {

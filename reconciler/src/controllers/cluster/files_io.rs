@@ -9,7 +9,7 @@ use holdfast_crds::storage::watch::{Block, Survey, SurveyRequest};
 use k8s_openapi::api::core::v1::Pod;
 
 use super::Shared;
-use super::memory::Memory;
+
 use crate::garage::{Client, Error, Http, Nodes, Watcher, printable};
 use crate::observe::disks::Files;
 use crate::observe::kubernetes::{started_at, watcher_address};
@@ -35,6 +35,16 @@ struct Member<'a> {
     request: SurveyRequest,
 }
 
+/// The recorded identities of the members that have a disk watcher.
+fn watched(view: &KubernetesView) -> impl Iterator<Item = NodeId> {
+    let pods = view.pods.iter().filter(|pod| watcher_address(pod).is_some());
+    let names: BTreeSet<_> = pods.filter_map(|pod| site::pods::member_of(pod)).collect();
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes
+        .filter(move |it| it.member().is_some_and(|name| names.contains(&name)))
+        .filter_map(|it| it.node_id())
+}
+
 fn members<'a>(http: &Http, view: &'a KubernetesView, memory: &site::Memory) -> Vec<Member<'a>> {
     let member = |pod: &'a Pod| {
         let run = identity::incarnation(pod)?;
@@ -52,14 +62,24 @@ fn members<'a>(http: &Http, view: &'a KubernetesView, memory: &site::Memory) -> 
     disk_watch::pods(view).filter_map(member).collect()
 }
 
-/// Adds the result to an observation, while the stored proof is about to launch a blocks repair.
-pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory: &mut Memory) {
+/// Adds the result to an observation. Only a node whose blocks repair is next is compared, and no other with a watcher may launch one.
+pub(super) async fn read(
+    shared: &Shared,
+    observation: &mut Observation,
+    memory: &site::Memory,
+    cleared: &mut Cleared,
+) {
     let (view, http) = (&observation.kubernetes, &shared.context.http);
     let Some(proof) = view.cluster.verification() else { return };
+    let members = members(http, view, memory);
+    let unanswered =
+        watched(view).map(|id| (id, Files::Unchecked("its Pod has not answered the operator".to_owned())));
+    observation.garage.disks.files =
+        unanswered.chain(members.iter().map(|it| (it.id, Files::Pending))).collect();
     if !matches!(proof.phase, Phase::SyncingMetadata | Phase::ScanningBlocks) {
         return;
     }
-    let members = members(http, view, &memory.pool);
+
     let is_due = proof
         .evidence
         .as_ref()
@@ -70,8 +90,8 @@ pub(super) async fn read(shared: &Shared, observation: &mut Observation, memory:
         futures::future::join_all(waiting.map(|it| it.watcher.survey(it.request)).collect::<Vec<_>>()).await;
         return;
     };
-    memory.cleared.take_if(|(run, _)| *run != own.run);
-    let (_, cleared) = memory.cleared.get_or_insert_with(|| (own.run.clone(), BTreeSet::new()));
+    cleared.take_if(|(run, _)| *run != own.run);
+    let (_, cleared) = cleared.get_or_insert_with(|| (own.run.clone(), BTreeSet::new()));
     let files =
         tokio::time::timeout(WITHIN, Box::pin(compare(http, observation, own, &members, cleared))).await;
     let id = own.id;
@@ -92,17 +112,20 @@ async fn compare(
         Ok(Survey::Failed(why)) => {
             return Files::Unchecked(format!("its disk watcher cannot list them: {}", printable(&why)));
         }
-        Err(error) => return Files::Unchecked(format!("its disk watcher: {error}; see DisksHealthy")),
+        Err(error) => {
+            return Files::Unchecked(format!(
+                "its disk watcher: {error}; see DisksHealthy, or set spec.diskWatch.enabled to false"
+            ));
+        }
     };
     let (Some(address), Some(token)) = (load::admin_address(own.pod), load::admin_token(view, own.pod))
     else {
         return Files::Pending;
     };
     let client = Client::new(http, address, token);
-    let mut records = view.cluster.status.iter().flat_map(|it| &it.redundancy).flat_map(|it| &it.databases);
+    let accepted = view.cluster.status.as_ref().and_then(|it| it.redundancy.as_ref()?.loss_accepted_at);
     // N151 decides about the files that were there when the member got empty metadata.
-    let decided = (records.find(|it| it.node_id == own.id).and_then(|it| it.loss_accepted_at))
-        .max(disk_check::report(own.pod).and_then(|it| it.blocks_found_at));
+    let decided = accepted.max(disk_check::report(own.pod).and_then(|it| it.blocks_found_at));
     for Block { hash, written_at } in sample.into_iter().filter(|it| Some(it.written_at) > decided) {
         if cleared.contains(&hash) {
             continue;
@@ -128,8 +151,8 @@ async fn is_lost(
     if client.knows_block(Nodes::Itself, hash).await?.remove(&own).ok_or(Error::Malformed)? {
         return Ok(false);
     }
-    let mut may_be_acknowledged =
-        proof_input::copies(&observation.kubernetes.cluster).is_none_or(|copies| copies < 2);
+    let mut may_be_acknowledged = running_config::acknowledges_one_copy(&observation.kubernetes)
+        || proof_input::copies(&observation.kubernetes.cluster).is_none_or(|copies| copies < 2);
     let others: Vec<NodeId> =
         observation.garage.core.iter().flat_map(evaluate::storage_nodes).filter(|id| *id != own).collect();
     for other in others {

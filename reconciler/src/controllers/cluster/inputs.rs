@@ -48,7 +48,7 @@ impl Reads {
             observe(shared, live.cluster.clone(), clock, now, memory).await;
         if observation.kubernetes.unread.is_none() {
             Box::pin(disks_io::read(shared, &mut observation, &pages, &mut memory.pool)).await;
-            Box::pin(files_io::read(shared, &mut observation, memory)).await;
+            Box::pin(files_io::read(shared, &mut observation, &memory.pool, &mut memory.cleared)).await;
         }
         shared.metrics.observed(&namespace, &name, &observation.garage);
         shared.metrics.members(&namespace, &name, &observation.kubernetes);

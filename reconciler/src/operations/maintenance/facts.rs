@@ -111,9 +111,11 @@ pub(super) fn of_hold(
         facts.health = facts.health.and_then(|()| gateways(input.observation, core));
         facts.layout = evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why));
         // U11: a member that is full takes no part in writes, and is stopped so that it can get a larger disk.
-        let is_enlarged =
-            is_copied || facts.acknowledged.is_some() && cluster.is_full(&member_name.to_string());
-        facts.free_space = if is_enlarged { Ok(()) } else { free_space(core, &storage, facts.identity) };
+        // One that is broken takes none either.
+        let is_broken = facts.identity.is_some_and(|id| fault(garage, core, id).is_some());
+        let takes_no_writes = is_copied
+            || facts.acknowledged.is_some() && (is_broken || cluster.is_full(&member_name.to_string()));
+        facts.free_space = if takes_no_writes { Ok(()) } else { free_space(core, &storage, facts.identity) };
         if let Some(id) = facts.identity {
             let other = facts.other_identity.or(maintenance.returned_as).filter(|id| !elsewhere.contains(id));
             let is_up = evaluate::is_seen_up(garage, core, id);

@@ -29,6 +29,8 @@ pub(super) struct Databases {
     records: BTreeMap<NodeId, DatabaseRecord>,
     /// Nodes that became suspect in this reconcile.
     pub(super) newly_suspect: Vec<NodeId>,
+    /// P55: the block files that no metadata knew at this time are given up.
+    pub(super) loss_accepted_at: Option<Time>,
 }
 
 /// What one node reports now.
@@ -52,7 +54,8 @@ impl Databases {
     /// Compares what the local nodes report with the records in `previous`.
     pub(super) fn follow(f: &Facts<'_>, previous: Option<&Redundancy>) -> Self {
         let records = previous.iter().flat_map(|r| &r.databases).map(|r| (r.node_id, r.clone())).collect();
-        let mut all = Self { records, newly_suspect: Vec::new() };
+        let loss_accepted_at = previous.and_then(|it| it.loss_accepted_at);
+        let mut all = Self { records, newly_suspect: Vec::new(), loss_accepted_at };
         if f.site.accepted_loss.is_some() && f.site.accepted_loss == all.code(f) {
             all.accept(f);
         }
@@ -78,7 +81,6 @@ impl Databases {
                 data_used: None,
                 latest: None,
                 suspected_loss: None,
-                loss_accepted_at: None,
             });
             let (trend, was_suspect) = (seen.trend(f, record), record.suspected_loss.is_some());
             let rolled_back = (is_lost && trend == Trend::Fell).then_some(LossSign::RolledBack);
@@ -176,16 +178,9 @@ impl Databases {
         counts.max().filter(|_| f.site.replication_factor.is_some_and(|factor| factor >= f.storage.len()))
     }
 
-    /// P55: gives up the block files that no metadata knows now.
-    pub(super) fn give_up_files(&mut self, f: &Facts<'_>) {
-        for (_, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
-            record.loss_accepted_at = Some(f.now);
-        }
-    }
-
     /// Takes what was last seen as the new record. A further loss since then still shows against it.
     fn accept(&mut self, f: &Facts<'_>) {
-        self.give_up_files(f);
+        self.loss_accepted_at = Some(f.now);
         for (id, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
             if let Some(loss) = record.suspected_loss.take() {
                 (record.intact, record.latest) = (Some(loss.seen), None);
@@ -212,7 +207,6 @@ impl Databases {
                 data_used,
                 latest: None,
                 suspected_loss: None,
-                loss_accepted_at: None,
             };
             self.records.insert(node_id, record);
         }

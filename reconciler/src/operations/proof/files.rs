@@ -53,7 +53,8 @@ impl Evaluation<'_> {
             .map(|it| format!("{} {}", it.uid, it.restarts));
         let code = format!("files-{}", digest(&runs.collect::<Vec<_>>().join(" ")));
         if f.site.accepted_loss.as_ref() == Some(&code) {
-            return self.databases.give_up_files(f);
+            self.databases.loss_accepted_at = Some(f.now);
+            return;
         }
         let summary = "Do not wipe a disk or run a blocks repair: metadata may be lost, and a repair would delete every block that it \
                        does not reference";

@@ -44,6 +44,7 @@ pub(super) fn assemble(
         deferred_nodes: evaluation.deferred.values().take(MAX_NODES).cloned().collect(),
         coordination: evaluation.coordination.record.clone(),
         databases: evaluation.databases.records(),
+        loss_accepted_at: evaluation.databases.loss_accepted_at,
         ..Redundancy::default()
     };
     let nodes = observe_nodes(
@@ -62,8 +63,13 @@ pub(super) fn without_verification(
     coordination: Option<Coordination>,
     settings: &Settings,
 ) -> Redundancy {
-    let databases = Databases::follow(f, previous).records();
-    let next = Redundancy { coordination, databases, ..Redundancy::default() };
+    let databases = Databases::follow(f, previous);
+    let next = Redundancy {
+        coordination,
+        databases: databases.records(),
+        loss_accepted_at: databases.loss_accepted_at,
+        ..Redundancy::default()
+    };
     let nodes = observe_nodes(f, previous, &unscrubbed(f, previous), None);
     with_progress(next, nodes, previous, false, f, settings)
 }

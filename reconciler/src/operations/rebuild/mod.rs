@@ -157,8 +157,8 @@ fn begin(facts: &Facts<'_>, token: &str, previous: Option<&MemberRebuild>) -> Me
 fn remaining<'f>(facts: &'f Facts<'_>, record: &MemberRebuild) -> Vec<&'f Member> {
     let is_left = |member: &&Member| {
         member.differs()
-|| facts.copies && member.growth != Growth::default()
-// Admission lets that GarageNode follow a reverted spec only while the record lasts.
+            || facts.copies && member.growth != Growth::default()
+            // Admission lets that GarageNode follow a reverted spec only while the record lasts.
             || member.is_behind && record.request_token.is_none()
             || member.id.is_some_and(|id| record.old_node_ids.contains(&id))
             || facts.current.as_ref().is_some_and(|current| current.member == member.name)

@@ -306,3 +306,19 @@ fn the_rebuild_of_an_earlier_release_waits_until_it_is_resumed() {
     site.facts.is_resumed = true;
     assert_eq!(site.reason(), Reason::Rebuilding);
 }
+
+#[test]
+fn a_rebuild_that_copies_begins_with_a_full_member_and_takes_only_those_that_grow() {
+    let mut site = Site::as_specified();
+    site.facts.copies = true;
+    for member in &mut site.facts.members[1..] {
+        member.growth.data = true;
+    }
+    site.facts.members[2].is_full = true;
+    assert_eq!(site.remaining(), "m1 m2");
+    site.reconcile();
+    assert_eq!(site.next(), Some(("m2", true)));
+    assert!(site.record.as_ref().unwrap().next.as_ref().unwrap().keeps_metadata);
+    site.facts.members[2].growth = Growth::default();
+    assert_eq!(site.remaining(), "m1");
+}

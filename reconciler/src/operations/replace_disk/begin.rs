@@ -77,7 +77,7 @@ pub fn plan(
 /// Refuses a replacement whose proof could not complete, because a disk is full. `skips_proof` is about the first of them.
 fn check_space(site: &SiteView, member: &MemberName, skips_proof: bool) -> Result<(), Error> {
     let name = member.to_string();
-    let larger = if has_claims(member) {
+    let larger = if has_claims(member) && site.cluster.federation().is_none() {
         format!(
             "Move to larger volumes with `kubectl holdfast rebuild{} --data-size SIZE`, or free some space",
             site.arguments()
@@ -86,6 +86,11 @@ fn check_space(site: &SiteView, member: &MemberName, skips_proof: bool) -> Resul
         "Free some space, or see 'Fix a full disk' in the manual".to_owned()
     };
     match site.cluster.full_disks().iter().min_by_key(|it| it.member == name) {
+        Some(full) if full.member != name && skips_proof => refuse(format!(
+            "the {} disk of {} is full, so the proof after the refill of {member} could not complete. If {member} is broken, first give it \
+             new disks as in 'Replace a disk step by step' in the manual, without the proofs. {larger}",
+            full.volume, full.member
+        )),
         Some(full) if full.member != name => refuse(format!(
             "the {} disk of {} is full, so {member} could not be refilled. {larger}",
             full.volume, full.member

@@ -648,7 +648,9 @@ impl StepInputs {
                 self.site.namespace(),
                 pod.name_any()
             )),
-            Check::Failed(why) if code == Some(1) => self.fail_check(&format!(
+            Check::Refused(why) if self.disks.retain.is_empty() => self.fail_check(&format!(
+"its copy was refused: {why}. Run `{} --cancel` to start it on its old volumes. Or correct that: {}", self.command(), self.disks.if_refused)),
+Check::Failed(why) if code == Some(1) => self.fail_check(&format!(
                 "its copy failed: {why}. Correct that, or run `{} --cancel` to start it on its old volumes",
                 self.command()
             )),

@@ -83,6 +83,8 @@ pub(crate) fn evaluate(
                 count(observation, id, writes.get(&id), memory.writes.get(&run), !counted.is_empty());
             baselines.extend(next.map(|it| (run, it)));
             found.extend((refuses && found.is_empty()).then(|| failed("data", DiskFault::RefusesWrites)));
+        } else if found.is_empty() {
+            found = counted;
         }
         disks.failed.append(&mut found);
         disks.are_watched |= watcher_address(pod).is_some();
@@ -127,6 +129,9 @@ fn count(
         return (false, Some(now));
     }
     match then {
+        Some(then) if now.is_stuck_since(*then) && now.has_other_cause_since(*then) => {
+            (did_refuse, Some(now))
+        }
         Some(then) if now.is_stuck_since(*then) => (did_refuse || now.refuses_since(*then), Some(*then)),
         Some(_) => (false, Some(now)),
         None => (did_refuse, Some(now)),

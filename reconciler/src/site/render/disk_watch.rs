@@ -2,15 +2,13 @@
 
 use holdfast_crds::operations::replace_disk::is_storage;
 use holdfast_crds::resources::spec::DiskWatch;
-use holdfast_crds::storage::watch::{COMMAND, CONTAINER, PORT_NAME};
+use holdfast_crds::storage::watch::{COMMAND, CONTAINER, FIRST_PORT, PORT_NAME};
 use serde_json::{Value, json};
 
 use super::config::MemberConfig;
 use super::disk_check::mount_path;
 use crate::site::pods::ADMIN_TOKEN;
 
-/// It takes the first port from here on that no other container declares.
-const FIRST_PORT: u16 = 3909;
 /// Its request and its limit of each resource.
 const AMOUNTS: [(&str, &str, &str); 3] =
     [("cpu", "10m", "200m"), ("memory", "32Mi", "64Mi"), ("ephemeral-storage", "16Mi", "16Mi")];
@@ -26,7 +24,8 @@ pub(super) fn render(
     let garage = &others[0];
     let declared: Vec<&Value> =
         others.iter().flat_map(|it| items(&it["ports"])).map(|it| &it["containerPort"]).collect();
-    let port = (FIRST_PORT..u16::MAX).find(|port| declared.iter().all(|it| **it != *port)).unwrap_or(FIRST_PORT);
+    let port =
+        (FIRST_PORT..u16::MAX).find(|port| declared.iter().all(|it| **it != *port)).unwrap_or(FIRST_PORT);
     let mut args = vec![COMMAND.to_owned(), format!("--port={port}")];
     args.extend((setting.let_disks_sleep == Some(true)).then(|| "--let-sleep".to_owned()));
     let (mut mounts, unwritten) = (Vec::new(), config.read_only_paths());

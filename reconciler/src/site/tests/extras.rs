@@ -40,7 +40,7 @@ fn template() -> Value {
 fn extras_are_rendered_where_garage_operator_has_them() {
     let world = site(&template());
     assert_eq!(names(&world, "initContainers"), ["unlock", "holdfast-check-disks", "postpone-lifecycle"]);
-    assert_eq!(names(&world, "containers"), ["garage", "ddns"]);
+    assert_eq!(names(&world, "containers"), ["garage", "ddns", "holdfast-watch-disks"]);
     assert!(names(&world, "volumes").ends_with(&["keys", "holdfast-check-disks"].map(str::to_owned)));
     assert_eq!(world.plan().actions, []);
 }

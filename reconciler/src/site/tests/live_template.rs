@@ -428,7 +428,7 @@ fn the_init_containers_get_the_profiles_of_garage_and_no_pod_is_outdated_by_that
     set_template(&mut world, &json!({"containerSecurityContext": context}));
     let template = template(&world);
     // The hash of this spec without the profiles of the init containers.
-    assert_eq!(template["metadata"]["annotations"]["garage.rajsingh.info/pod-spec-hash"], "bdbfc10f0662b120");
+    assert_eq!(template["metadata"]["annotations"]["garage.rajsingh.info/pod-spec-hash"], "c55dd1f761c3310c");
     for (init, profile) in [(0, "seccompProfile"), (1, "seccompProfile"), (1, "appArmorProfile")] {
         assert_eq!(template["spec"]["initContainers"][init]["securityContext"][profile], context[profile]);
     }

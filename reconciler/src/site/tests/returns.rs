@@ -185,12 +185,14 @@ fn the_added_capabilities_make_no_member_outdated() {
     for list in ["initContainers", "volumes"] {
         earlier[list].as_array_mut().unwrap().retain(|item| item["name"] != "holdfast-check-disks");
     }
-    earlier["initContainers"][0]["image"] = Value::Null;
-    earlier["initContainers"][0]["securityContext"]["capabilities"]
-        .as_object_mut()
-        .unwrap()
-        .remove("add")
-        .unwrap();
+    for (list, index) in [("initContainers", 0), ("containers", 1)] {
+        earlier[list][index]["image"] = Value::Null;
+        earlier[list][index]["securityContext"]["capabilities"]
+            .as_object_mut()
+            .unwrap()
+            .remove("add")
+            .unwrap();
+    }
     let hash =
         &template["metadata"]["annotations"][holdfast_crds::names::annotation::workload::POD_SPEC_HASH];
     assert_eq!(*hash, holdfast_crds::names::h16(&earlier.to_string()));
@@ -244,4 +246,41 @@ fn the_init_container_runs_again_for_a_member_in_a_long_crash_loop(
     let planned = world.plan();
     assert_eq!(planned.actions.iter().any(deletes), is_deleted);
     assert_eq!(planned.condition.unwrap().message.contains("before you fix its crash loop"), is_told);
+}
+
+#[rstest]
+#[case::through_midnight(3700, "2026-11-29T12:00:00Z", true)]
+#[case::since_after_midnight(1800, "2026-11-29T12:00:00Z", false)]
+#[case::already_postponed(3700, "2026-11-29T23:55:00Z", false)]
+fn the_init_container_runs_again_for_a_member_that_is_cut_off(
+    #[case] silence: u64,
+    #[case] at: &str,
+    #[case] is_deleted: bool,
+) {
+    let mut world = site(|_| {});
+    ran(&mut world, at, None);
+    let id = world.disks["kn-3"].id;
+    world.connected.remove(&id);
+    let mut observation = world.observe();
+    observation.garage.core.as_mut().unwrap().nodes.get_mut(&id).unwrap().last_seen_secs_ago = Some(silence);
+    let deletes = |action: &Action| matches!(action, Action::Delete { target, .. } if target.name == POD);
+    assert_eq!(world.plan_on(&observation).actions.iter().any(deletes), is_deleted);
+}
+
+#[rstest]
+#[case::restarted_in_its_pod(1, true)]
+#[case::checked_at_its_start(0, false)]
+fn the_disk_check_runs_again_for_a_member_whose_database_may_be_emptied(
+    #[case] restarts: u8,
+    #[case] is_deleted: bool,
+) {
+    let mut world = site(|_| {});
+    ran(&mut world, "2026-11-01T00:00:00Z", None);
+    world.edit(Kind::Pod, POD, |pod| pod["status"]["containerStatuses"][0]["restartCount"] = json!(restarts));
+    let loss =
+        json!({"sign": "Shrunk", "since": "2026-11-30T00:01:00Z", "seen": {"blocks": 0, "blockRefs": 0}});
+    let redundancy = json!({"databases": [{"nodeId": world.disks["kn-3"].id, "suspectedLoss": loss}]});
+    world.edit(Kind::GarageCluster, "site-a", |cluster| cluster["status"]["redundancy"] = redundancy);
+    let deletes = |action: &Action| matches!(action, Action::Delete { target, .. } if target.name == POD);
+    assert_eq!(world.plan().actions.iter().any(deletes), is_deleted);
 }

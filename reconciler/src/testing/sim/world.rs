@@ -105,6 +105,8 @@ pub struct World {
     processes: Vec<(u32, i32, i64, super::Alive)>,
     /// A node that did not answer in this reconcile: what runs there cannot be seen.
     pub silent: Option<usize>,
+    /// What the disk watchers have found.
+    pub disks: crate::observe::disks::Disks,
 }
 
 /// Seconds as the operator's time.
@@ -138,6 +140,7 @@ impl World {
             passes: 0,
             processes: Vec::new(),
             silent: None,
+            disks: crate::observe::disks::Disks::NONE,
         };
         world.refresh_site();
         world
@@ -205,6 +208,7 @@ impl World {
         let lost = fault.stale || fault.write == WriteFault::Before;
         let known = lost.then(|| self.garage.known_faults());
         let mut view = observe(&mut self.garage, views, fault.read);
+        view.disks.clone_from(&self.disks);
         if let Some(known) = known {
             self.garage.know_only(&known);
         }

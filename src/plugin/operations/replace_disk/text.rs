@@ -23,7 +23,8 @@ use holdfast_terminal::style::{Style, span};
 
 /// The case, in a sentence or two.
 pub(crate) fn case(cluster: &GarageCluster, record: &Record, fault: Option<Fault>) -> String {
-    let is_tested = cluster.has_reason(ConditionType::DisksHealthy, DisksReason::Tested);
+    let is_tested = cluster.has_reason(ConditionType::DisksHealthy, DisksReason::Tested)
+        && cluster.spec.disk_watch.as_ref().is_none_or(|it| it.let_disks_sleep != Some(true));
     let state = if is_tested { "The disk works" } else { "The disk was not tested" };
     let (member, node) = (&record.member, record.node.as_ref().map_or("", |node| node.as_str()));
     match fault {

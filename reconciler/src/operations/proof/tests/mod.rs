@@ -4,6 +4,7 @@
 
 mod absent;
 mod databases;
+mod disks;
 mod expiry;
 mod federation;
 mod launches;

@@ -337,7 +337,6 @@ fn an_emptied_database_does_not_count_as_handed_over(
     let intact = Some(DatabaseState { engine: None, blocks: 40, block_refs: 40, process: None });
     let facts = Facts {
         database: Some(DatabaseRecord {
-            loss_accepted_at: None,
             node_id: id(LEAVING),
             intact,
             data_used: None,
