@@ -256,7 +256,7 @@ soak-drains: # Members on claims on real kubelets: the shortest manifest, drains
 	tests/suite.sh kubelet_defaults kubelet_claims
 
 soak-watcher: # Real kubelets with production waits: each failure of a disk, heavy writes, full disks, and old snapshots on all members
-	tests/suite.sh kubelet_disks kubelet_disks_pool kubelet_full
+	tests/suite.sh kubelet_disks kubelet_full
 
 soak-unattended: # Real kubelets: a start without the operator, a replacement after one apply, and a rebuild whose plugin is killed
 	tests/suite.sh kubelet_unattended

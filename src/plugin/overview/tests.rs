@@ -407,11 +407,7 @@ fn a_failed_disk_comes_first_and_ends_the_proof() {
 
 #[test]
 fn a_site_with_full_disks_serves_only_reads() {
-    answers(
-        with(healthy(), "QuorumAtRisk/DisksRefuseWrites FullyReplicated/NotObserved"),
-        "reads only",
-        "unknown",
-    );
+    answers(with(healthy(), "QuorumAtRisk/DisksRefuseWrites"), "reads only", "yes");
 }
 
 #[test]

@@ -86,7 +86,7 @@ async fn named(admin: &Admin, node: &str, volume: &str, fault: Fault, case: &str
         if events.contains(&words) && is_there { Ok(()) } else { Err(format!("{is_there}: {events}").into()) }
     })
     .await?;
-    let status = admin.run("status", 0).await?;
+    let status = admin.run("status --view short", 0).await?;
     let text = status.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains(&words) && text.contains("disk failed"), "{status}");
     let command =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_tests::bed::Bed;
+use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::suite::TestResult;
 
 use super::machines::{GIB, Kind, Machines, path};
@@ -19,12 +19,26 @@ pub(crate) async fn the_full_disk_of_the_only_member_is_copied_to_a_larger_one(b
 pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
     let (admin, load) = machines.site("full", Kind::Claims, copies, 32 << 20).await?;
     let (bed, site) = (&admin.bed, &admin.site);
-    while load.write(1, 1 << 20).await.is_ok() {}
+    // Garage before 2.3.0 acknowledges the uploads that do not fit.
+    let data = path(site, 0, "data");
+    let free = async || {
+        Result::Ok(
+            machines
+                .shell(&machines.names[0], &data, "df -k --output=avail . | tail -1")
+                .await?
+                .trim()
+                .parse::<u64>()?,
+        )
+    };
+    while let kib @ 1000.. = free().await? {
+        load.write(kib / 1000, 256 << 10).await?;
+    }
+    assert!(assets::is_before_2_3(&site.image) || load.write(1, 1 << 20).await.is_err());
     eventually("status says that uploads fail", async || {
         let full = admin
             .kubectl("get garagecluster site-a -o jsonpath={.status.details.fullDisks[*].member}")
             .await?;
-        let status = admin.run("status", 0).await?;
+        let status = admin.run("status --view short", 0).await?;
         if status.contains("reads only") && full.split(' ').count() == copies {
             Ok(())
         } else {
@@ -42,7 +56,10 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
     let (nodes, mut before) = (&machines.names[..copies], Vec::new());
     for node in nodes {
         machines.add_volumes(site, node, 1, (3, 3 * GIB)).await?;
-        before.push((site.identity(bed, node).await?, machines.blocks(node, &path(site, 0, "data")).await?));
+        before.push((
+            site.identity(bed, &admin.member_on(node).await?).await?,
+            machines.blocks(node, &path(site, 0, "data")).await?,
+        ));
     }
     // The command and the operator end while the first member is stopped.
     let mut run = admin.start("rebuild --data-size 3Gi --yes --keep-waiting")?;
@@ -64,7 +81,7 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
 
     site.wait_condition(bed, "FullyReplicated", "True", WITHIN).await?;
     for (node, (identity, blocks)) in nodes.iter().zip(before) {
-        assert_eq!(site.identity(bed, node).await?, identity);
+        assert_eq!(site.identity(bed, &admin.member_on(node).await?).await?, identity);
         assert!(
             machines.blocks(node, &path(site, 0, "data")).await?.len() >= blocks.len(),
             "the old disk has changed"

@@ -7,9 +7,10 @@ pub(crate) mod full;
 mod machines;
 pub(crate) mod restored;
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use futures::future::{FutureExt as _, join_all};
+use futures::future::{BoxFuture, FutureExt as _, join_all};
 use holdfast_tests::bed::Bed;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
@@ -17,38 +18,44 @@ use holdfast_tests::test;
 use self::faults::Fault;
 use self::machines::{Kind, Machines};
 
-pub(crate) fn on_claims() -> Suite {
-    Suite::long_on_real_kubelets(vec![test!(Soak, each_failure_on_claims_is_named_and_repaired)])
-}
-
-pub(crate) fn in_a_pool() -> Suite {
-    Suite::long_on_real_kubelets(vec![test!(Soak, each_failure_in_a_pool_is_named_and_repaired)])
+pub(crate) fn with_failures() -> Suite {
+    Suite::long_on_real_kubelets(vec![test!(
+        Soak,
+        each_failure_is_named_and_repaired_on_claims_and_in_a_pool
+    )])
 }
 
 pub(crate) fn without_a_failure() -> Suite {
     Suite::long_on_real_kubelets(vec![test!(Soak, a_busy_a_full_and_a_restored_site_lose_nothing)])
 }
 
-async fn each_failure_on_claims_is_named_and_repaired(bed: Arc<Bed>) -> TestResult {
-    each_failure(&bed, Kind::Claims).await
+async fn each_failure_is_named_and_repaired_on_claims_and_in_a_pool(bed: Arc<Bed>) -> TestResult {
+    let machines = Machines::real(&bed).await?;
+    let cases = Fault::ALL.into_iter().flat_map(|fault| [(Kind::Claims, fault), (Kind::Pool, fault)]);
+    side_by_side(
+        cases.map(|(kind, fault)| faults::idle_and_under_writes(&machines, kind, fault).boxed()).collect(),
+    )
+    .await
 }
 
-async fn each_failure_in_a_pool_is_named_and_repaired(bed: Arc<Bed>) -> TestResult {
-    each_failure(&bed, Kind::Pool).await
-}
-
-async fn each_failure(bed: &Arc<Bed>, kind: Kind) -> TestResult {
-    let machines = Machines::real(bed).await?;
-    let all = Fault::ALL.map(|fault| Box::pin(faults::idle_and_under_writes(&machines, kind, fault)));
-    join_all(all).await.into_iter().collect()
+/// A failure is printed at once, and the other sites continue.
+async fn side_by_side(sites: Vec<BoxFuture<'_, TestResult>>) -> TestResult {
+    let each = sites.into_iter().map(|site| {
+        AssertUnwindSafe(site).catch_unwind().map(|ended| {
+            ended
+                .unwrap_or_else(|_| Err("an assertion has failed".into()))
+                .inspect_err(|error| println!("a site has failed: {error}"))
+        })
+    });
+    join_all(each.collect::<Vec<_>>()).await.into_iter().collect()
 }
 
 async fn a_busy_a_full_and_a_restored_site_lose_nothing(bed: Arc<Bed>) -> TestResult {
     let machines = Machines::real(&bed).await?;
-    let all = [
+    side_by_side(vec![
         faults::heavy_writes_raise_no_alarm(&machines).boxed(),
         full::moves(&machines, 3).boxed(),
         restored::loses_no_block(&machines).boxed(),
-    ];
-    join_all(all).await.into_iter().collect()
+    ])
+    .await
 }

@@ -18,16 +18,13 @@ pub(crate) async fn a_proof_deletes_no_block_after_a_restore_that_no_status_show
     loses_no_block(&Machines::simulated(&bed).await?).await
 }
 
-/// Changes the metadata directory of each member, restarts them all, and deletes the status.
+/// Changes the metadata directory of each member, and starts them all under a new GarageCluster, which has no status.
 async fn change_databases(machines: &Machines, admin: &Admin, line: &str) -> Result<()> {
     for node in &machines.names {
         machines.shell(node, &path(&admin.site, 0, "metadata"), line).await?;
     }
-    admin.restart_all().await?;
-    let patch = r#"[{"op":"remove","path":"/status"}]"#;
-    admin
-        .kubectl(&format!("patch garagecluster site-a --subresource=status --type=json --patch {patch}"))
-        .await?;
+    admin.kubectl("delete garagecluster site-a --cascade=foreground --timeout=10m").await?;
+    admin.bed.apply(&admin.site.manifest()?).await?;
     Ok(admin.site.wait_up_within(&admin.bed, WITHIN).await?)
 }
 

@@ -2865,9 +2865,6 @@ spec:
                         latest:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                        lossAcceptedAt:
-                          format: date-time
-                          type: string
                         nodeId:
                           pattern: ^[0-9a-f]{64}$
                           type: string
@@ -2950,6 +2947,9 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   lastProgressAt:
+                    format: date-time
+                    type: string
+                  lossAcceptedAt:
                     format: date-time
                     type: string
                   nodes:
@@ -8870,10 +8870,6 @@ spec:
                           description: The exact counts as last seen.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                        lossAcceptedAt:
-                          description: When an administrator last accepted a loss. Older block files may be deleted although no metadata knows them.
-                          format: date-time
-                          type: string
                         nodeId:
                           description: The node's identity.
                           pattern: ^[0-9a-f]{64}$
@@ -8972,6 +8968,10 @@ spec:
                     x-kubernetes-list-type: map
                   lastProgressAt:
                     description: When the remaining work last decreased. Updated at most every 60 seconds.
+                    format: date-time
+                    type: string
+                  lossAcceptedAt:
+                    description: When an administrator last accepted a loss of metadata. Older block files may be deleted although no metadata knows them.
                     format: date-time
                     type: string
                   nodes:

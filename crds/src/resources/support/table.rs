@@ -230,7 +230,7 @@ pub(crate) static CLUSTER: &[Row] = &[
     remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle or edge gateways, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
     run(&["maintenance"], &["suspended"]),
-    run(&["diskWatch."], &["enabled", "letDisksSleep", "resources"]),
+    run(&["diskWatch"], &["enabled", "letDisksSleep", "resources"]),
     remark(&[""], &["catchUp"], "A federation always waits for the timers."),
     run(&["updateStrategy"], &["type"]),
     run(&["workers"], &["scrubTranquility", "resyncWorkerCount", "resyncTranquility", "refillSpeed"]),

@@ -90,6 +90,12 @@ pub(super) fn refused_writes(observation: &Observation, core: &Core, factor: usi
     let share = if evaluate::storage_nodes(core).count() > factor.max(unable.len()) { "some " } else { "" };
     (!refusing.is_empty() && copies + quorum > factor).then(|| {
         let nodes = list::separated(refusing.iter().map(holdfast_crds::ids::NodeId::short), NAMED, ", ");
-        format!("{share}uploads fail, because of a full or failed disk on {nodes}")
+        let mut versions = refusing.iter().filter_map(|id| core.nodes.get(id)?.version.as_deref());
+        let lost = if versions.all(|it| evaluate::notices_failed_writes(Some(it))) {
+            ""
+        } else {
+            "; stop the clients, because Garage before 2.3.0 can acknowledge such an upload and lose it"
+        };
+        format!("{share}uploads fail, because of a full or failed disk on {nodes}{lost}")
     })
 }

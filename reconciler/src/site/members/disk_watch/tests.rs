@@ -115,7 +115,7 @@ fn without_a_watcher_the_counters_name_a_node(
 }
 
 #[rstest]
-#[case::best_effort(json!({}), json!({}))]
+#[case::by_default(json!({}), json!({"requests": {"memory": "32Mi"}}))]
 #[case::burstable(json!({"limits": {"memory": "1Gi"}}), json!({"requests": {"memory": "32Mi"}, "limits": {"memory": "64Mi"}}))]
 #[case::guaranteed(
     json!({"limits": {"cpu": "1", "memory": "1Gi"}}),
