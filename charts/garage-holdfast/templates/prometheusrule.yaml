@@ -328,6 +328,7 @@ spec:
         - alert: GarageDiskFailed
           expr: >-
             max by (namespace, cluster, member, kubernetes_node, volume, fault) (garage_holdfast_member_disk_failed) == 1
+          for: 0s
           labels:
             severity: critical
             {{- with $.Values.metrics.prometheusRule.additionalLabels }}

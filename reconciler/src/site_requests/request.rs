@@ -154,19 +154,24 @@ fn of_superseded(site: &SiteView, member: &str) -> Option<String> {
 
 /// Ends a hold.
 pub fn release(site: &SiteView) -> Result<Plan, Error> {
-    let Some(held) = site.cluster.annotation(key::OUT_OF_SERVICE) else {
-        return Err(Error::nothing(format!("{} has no hold to release", site.name())));
-    };
     if site
         .cluster
         .disk_replacement()
         .is_some_and(|it| it.copies && it.halted.is_none() && it.step < Step::Release)
     {
         return Err(Error::refused(format!(
-            "the volumes of {held} are being copied; to start it on its old ones, run `kubectl holdfast cancel{}`",
+            "the volumes of the held member are being copied; to start it on its old ones, run `kubectl holdfast cancel{}`",
             site.arguments()
         )));
     }
+    end_hold(site)
+}
+
+/// The same for the operation that has the hold.
+pub(crate) fn end_hold(site: &SiteView) -> Result<Plan, Error> {
+    let Some(held) = site.cluster.annotation(key::OUT_OF_SERVICE) else {
+        return Err(Error::nothing(format!("{} has no hold to release", site.name())));
+    };
     let acknowledged =
         site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).map(|_| key::ACKNOWLEDGE_UNVERIFIED);
     let mut plan = plan(

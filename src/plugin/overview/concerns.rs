@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use holdfast_crds::operations::operation::{Activity, Stage};
 use holdfast_crds::reports::conditions::{
-    ConditionType, FullyReplicatedReason, PoolsReason, QuotaReason, ReadyReason,
+    ConditionType, FullyReplicatedReason, PoolsReason, QuorumReason, QuotaReason, ReadyReason,
 };
 use holdfast_crds::reports::explain::Urgency::{self, Act, Good, Waiting, Working};
 use holdfast_crds::reports::explain::find;
@@ -135,7 +135,8 @@ fn is_told_elsewhere(facts: &Overview<'_>, c: &Condition, urgency: Urgency, is_o
         .is_some_and(|it| !it.failing_members.is_empty() && it.failing_members.iter().all(has_failed_disk));
     // The members that have not moved in are the cause of all that is unknown or waits.
     let is_of_move = facts.moving_in().is_some() && urgency < Act && !is(NodeLocalPoolsReady);
-    if is(NodeLocalPoolsReady) && are_disks || is_of_move {
+    let is_copied = is_copying(facts) && c.reason == QuorumReason::DisksRefuseWrites.as_str();
+    if is(NodeLocalPoolsReady) && are_disks || is_of_move || is_copied {
         return true;
     }
     let has_cause = facts.current(NodeLocalPoolsReady).is_some_and(|it| it.status != "True")
@@ -156,6 +157,11 @@ fn is_told_elsewhere(facts: &Overview<'_>, c: &Condition, urgency: Urgency, is_o
     }
 }
 
+/// U11: the rebuild is the answer to the full disks, and reports its own obstacles.
+fn is_copying(facts: &Overview<'_>) -> bool {
+    facts.site.cluster.member_rebuild().is_some_and(|it| it.copies && it.completed_at.is_none())
+}
+
 fn of_disks(facts: &Overview<'_>) -> Vec<Concern> {
     let mut disks: Vec<_> = facts.report.disks.iter().collect();
     // The fullest disk speaks for the others.
@@ -165,6 +171,7 @@ fn of_disks(facts: &Overview<'_>) -> Vec<Concern> {
     });
     let mut all: Vec<_> =
         disks.into_iter().flat_map(|it| content::findings(&facts.report, it, facts.now)).collect();
+    all.retain(|it| it.name != "capacity" || !is_copying(facts));
     all.sort_by_key(|it| (!it.is_fault, it.name));
     let kinds = all.chunk_by(|a, b| a.name == b.name);
     kinds

@@ -407,7 +407,13 @@ fn a_failed_disk_comes_first_and_ends_the_proof() {
 
 #[test]
 fn a_site_with_full_disks_serves_only_reads() {
-    answers(with(healthy(), "QuorumAtRisk/DisksRefuseWrites"), "reads only", "yes");
+    let full = with(healthy(), "QuorumAtRisk/DisksRefuseWrites");
+    assert!(
+        line(&answers(full.clone(), "reads only", "yes"), "Next:")
+            .contains("rebuild -n objects site-a --data-size")
+    );
+    let copying = answers(set(full, "status.memberRebuild", json!({"copies": true})), "reads only", "yes");
+    assert_eq!(line(&copying, "Needs you:"), "nothing");
 }
 
 #[test]

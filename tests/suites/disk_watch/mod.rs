@@ -40,14 +40,20 @@ async fn each_failure_is_named_and_repaired_on_claims_and_in_a_pool(bed: Arc<Bed
 
 /// A failure is printed at once, and the other sites continue.
 async fn side_by_side(sites: Vec<BoxFuture<'_, TestResult>>) -> TestResult {
-    let each = sites.into_iter().map(|site| {
-        AssertUnwindSafe(site).catch_unwind().map(|ended| {
+    let mut each = Vec::new();
+    for site in sites {
+        each.push(async move {
+            let ended = AssertUnwindSafe(site)
+                .catch_unwind()
+                .await
+                .unwrap_or_else(|_| Err("an assertion has failed".into()));
+            if let Err(error) = &ended {
+                println!("a site has failed: {error}");
+            }
             ended
-                .unwrap_or_else(|_| Err("an assertion has failed".into()))
-                .inspect_err(|error| println!("a site has failed: {error}"))
-        })
-    });
-    join_all(each.collect::<Vec<_>>()).await.into_iter().collect()
+        });
+    }
+    join_all(each).await.into_iter().collect()
 }
 
 async fn a_busy_a_full_and_a_restored_site_lose_nothing(bed: Arc<Bed>) -> TestResult {

@@ -56,7 +56,7 @@ pub(crate) fn hold(site: &SiteView, record: &Record) -> Result<Plan, Error> {
 
 /// Ends the hold of the member, if it has one.
 pub(crate) fn release(site: &SiteView, record: &Record) -> Result<Plan, Error> {
-    if is_held(site, record) { Ok(with(request::release(site)?, record)) } else { Ok(store(Some(record))) }
+    if is_held(site, record) { Ok(with(request::end_hold(site)?, record)) } else { Ok(store(Some(record))) }
 }
 
 /// The member's GarageNode may be gone with its Node, so the request is not derived from it.
