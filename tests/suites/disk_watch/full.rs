@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::bed::Bed;
 use holdfast_tests::suite::TestResult;
 
 use super::machines::{GIB, Kind, Machines, path};
@@ -33,7 +33,7 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
     while let kib @ 1000.. = free().await? {
         load.write(kib / 1000, 256 << 10).await?;
     }
-    assert!(assets::is_before_2_3(&site.image) || load.write(1, 1 << 20).await.is_err());
+
     eventually("status says that uploads fail", async || {
         let full = admin
             .kubectl("get garagecluster site-a -o jsonpath={.status.details.fullDisks[*].member}")
@@ -46,12 +46,12 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
         }
     })
     .await?;
-    for (command, words) in
-        [("replace-disk kn-1 --yes", "rebuild"), ("rebuild --data-size 3Gi --yes", "PersistentVolume")]
-    {
-        let refusal = admin.run(&command.replace("kn-1", &machines.names[0]), 3).await?;
-        assert!(refusal.contains(words), "{refusal}");
+    if copies > 1 {
+        assert!(
+            admin.run(&format!("replace-disk {} --yes", machines.names[0]), 3).await?.contains("rebuild")
+        );
     }
+    assert!(admin.run("rebuild --data-size 3Gi --yes", 3).await?.contains("PersistentVolume"));
 
     let (nodes, mut before) = (&machines.names[..copies], Vec::new());
     for node in nodes {

@@ -46,7 +46,8 @@ pub fn plan(
     let is_off = record.was_held && case::is_off(site, member);
     let fault = Fault::of(site, member, machine).filter(|fault| !is_off || *fault == Fault::NodeDeleted);
     if let Some(record) = successor::begin::plan(site, request, &record, Fault::of(site, member, machine))? {
-        return Ok(record);
+        // A member that is full can still hand its data over.
+        return check_space(site, member, true).map(|()| record);
     }
     check_space(site, member, consent.unverified || fault.is_some() || is_off)?;
     let has_no_proof = case::hold_of(site, member).is_some_and(|hold| hold.unverified == Some(true))

@@ -76,7 +76,10 @@ pub(super) fn attach(site: &SiteView, member: &Member, record: &Record, now: Tim
             Some(reserve) => vec![reserve],
             None => vec![Action::CreateClaim(Box::new(source(claim, volume)))],
         })),
-        Ok((_, volume, Some(source))) if plan::bound_claim(volume) != source.uid().as_deref() => {
+        Ok((_, volume, Some(source)))
+            if plan::bound_claim(volume) != source.uid().as_deref()
+                || source.status.as_ref().is_none_or(|it| it.phase.as_deref() != Some("Bound")) =>
+        {
             Some(Next::Wait(format!("claim {} is not bound yet", source.name_any())))
         }
         Ok((_, volume, Some(source))) => deletion(source, now).or_else(|| keep(site, volume, source)),
