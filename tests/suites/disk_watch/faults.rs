@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::site::condition;
+use holdfast_tests::site::{Pool, condition};
 use holdfast_tests::times::let_pass;
 use serde_json::Value;
 
@@ -106,7 +106,7 @@ pub(super) async fn idle_and_under_writes(machines: &Machines, kind: Kind, fault
         admin.site.wait_reason(&admin.bed, "DisksHealthy", "Tested", WITHIN).await?;
         // A change of the files in Garage's first seconds counts as part of its start.
         let_pass(Duration::from_secs(20)).await;
-        let directory = admin.site.pools.first().map_or_else(|| path(&admin.site, 0, "data"), |it| it.data());
+        let directory = admin.site.pools.first().map_or_else(|| path(&admin.site, 0, "data"), Pool::data);
         if has_writes {
             load.run(PACE);
         }
@@ -160,9 +160,11 @@ pub(super) async fn heavy_writes_raise_no_alarm(machines: &Machines) -> Result<(
     let report = load.stop().await;
     println!("measured: heavy writes: {report:?}");
     assert!(report.written > 0 && report.wrong == 0, "{report:?}");
-    let writes = admin.bed.operator_writes_since(mark)?;
-    let alarm = writes.iter().map(|(_, body)| body.to_string()).find(|it| it.contains("DiskFailed"));
-    assert_eq!(alarm, None);
+    let events = admin.bed.audited_since(mark)?;
+    let own: Vec<String> =
+        events.iter().filter(|it| it["objectRef"]["namespace"] == "busy").map(Value::to_string).collect();
+    assert!(own.iter().any(|it| it.contains("resyncQueueLength")), "the audit log has no status");
+    assert_eq!(own.iter().find(|it| it.contains("DiskFailed")), None);
     let memory = "for p in $(pgrep -f 'watch-disk[s] --port'); do grep -E '^(Pss|Pss_Anon):' /proc/$p/smaps_rollup | xargs; done";
     println!("measured: memory of the watchers of a Node:\n{}", machines.shell("kn-2", "/", memory).await?);
     Ok(())

@@ -50,13 +50,11 @@ impl Machines {
 
     /// Runs a line of shell in a directory of a Node.
     pub(super) async fn shell(&self, node: &str, directory: &str, line: &str) -> Result<String> {
-        Ok(match &self.real {
-            Some(real) => real.shell(node, &format!("set -e; cd '{directory}'; {line}")).await?,
-            None => {
-                let directory = self.bed.disks.path(node, directory);
-                self.bed.shell(&format!("set -e; cd '{}'; {line}", directory.display())).await?
-            }
-        })
+        if let Some(real) = &self.real {
+            return Ok(real.shell(node, &format!("set -e; cd '{directory}'; {line}")).await?);
+        }
+        let directory = self.bed.disks.path(node, directory);
+        Ok(self.bed.shell(&format!("set -e; cd '{}'; {line}", directory.display())).await?)
     }
 
     /// Mounts an empty disk, in place of the one that is there. On a real Node, its image is a file on this machine's disk.
