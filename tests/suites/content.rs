@@ -24,8 +24,8 @@ pub(crate) fn suite() -> Suite {
         bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(Ci, corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible),
-            test!(Ci, a_proof_deletes_no_block_after_a_restore_that_no_status_shows),
             test!(Soak, the_last_intact_copy_is_passed_on_before_its_disk_is_replaced),
+            test!(Ci, a_proof_deletes_no_block_after_a_restore_that_no_status_shows),
         ],
     )
 }

@@ -24,9 +24,9 @@ pub(crate) fn suite() -> Suite {
         vec![
             test!(Soak, a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load),
             test!(Soak, a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_pruned),
-            test!(Ci, three_full_disks_are_copied_to_larger_ones),
-            // This one is last, because it leaves free volumes.
+            // These are last, because they leave free volumes and another StorageClass.
             test!(Ci, a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims),
+            test!(Ci, three_full_disks_are_copied_to_larger_ones),
         ],
     )
 }

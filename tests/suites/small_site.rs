@@ -37,8 +37,8 @@ pub(crate) fn suite() -> Suite {
             test!(Ci, a_full_quota_keeps_the_rpc_secret),
             test!(Ci, the_rpc_secret_is_not_changed_while_a_node_lacks_the_new_image_of_the_operator),
             test!(Ci, the_only_member_moves_to_another_class_on_its_node_after_one_apply),
-            test!(Ci, the_full_disk_of_the_only_member_is_copied_to_a_larger_one),
             test!(Soak, the_manual_moves_the_only_member_to_another_storage_class),
+            test!(Ci, the_full_disk_of_the_only_member_is_copied_to_a_larger_one),
         ],
     )
 }

@@ -408,10 +408,7 @@ fn a_failed_disk_comes_first_and_ends_the_proof() {
 #[test]
 fn a_site_with_full_disks_serves_only_reads() {
     let full = with(healthy(), "QuorumAtRisk/DisksRefuseWrites");
-    assert!(
-        line(&answers(full.clone(), "reads only", "yes"), "Next:")
-            .contains("rebuild -n objects site-a --data-size")
-    );
+    assert!(line(&answers(full.clone(), "reads only", "yes"), "Next:").contains("rebuild --data-size"));
     let copying = answers(set(full, "status.memberRebuild", json!({"copies": true})), "reads only", "yes");
     assert_eq!(line(&copying, "Needs you:"), "nothing");
 }

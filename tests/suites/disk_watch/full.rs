@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use holdfast_tests::bed::Bed;
+use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
+use serde_json::Value;
 
 use super::machines::{GIB, Kind, Machines, path};
 use crate::steps::{Result, WITHIN, eventually};
@@ -77,7 +79,21 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
     if copies > 1 {
         admin.read_back_from_members(&load).await?;
     }
-    println!("{}", admin.start("rebuild --yes --keep-waiting")?.ends(0).await?);
+    let mut end = Box::pin(admin.start("rebuild --yes --keep-waiting")?.ends(0));
+    // The last proof can ask for that with Garage before 2.3.0.
+    let needs_scrub = |object: &Value| {
+        let message = condition(object, "FullyReplicated")["message"].to_string();
+        if message.contains("scrub that node") { Ok(()) } else { Err(message) }
+    };
+    let output = tokio::select! {
+            output = &mut end => output?,
+            asked = site.wait(bed, "the end of the rebuild", 3 * WITHIN, needs_scrub) => {
+                asked?;
+                admin.run("verify --content", 0).await?;
+                end.await?
+            }
+    };
+    println!("{output}");
 
     site.wait_condition(bed, "FullyReplicated", "True", WITHIN).await?;
     for (node, (identity, blocks)) in nodes.iter().zip(before) {

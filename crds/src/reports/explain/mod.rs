@@ -705,7 +705,7 @@ table! {
             "Bring the storage nodes back immediately.";
         DisksRefuseWrites True Act
             "Uploads fail, because too many members have a full or failed disk."
-            "If disks are full, delete objects, or move to larger claims with `kubectl holdfast rebuild CLUSTER --data-size SIZE`; see \
+            "If disks are full, delete objects, or move to larger claims with the plugin's `rebuild --data-size`; see \
              'Fix a full disk' in the manual. Otherwise follow DisksHealthy.";
         NoMajority True Act
             "Half of all storage nodes and gateways are down, or more. Objects can be read and written, but keys and buckets cannot be changed, and websites and ListBuckets can fail."
