@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_deferred_since_timestamp_seconds", "there only while a node is deferred"),
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
+    ("garage_holdfast_member_disk_failed", "there only while a volume has failed"),
     ("garage_holdfast_gateways", "there only for a site with gateways"),
     ("garage_holdfast_federation_turn_timestamp_seconds", "there only while a site has the turn"),
     ("garage_holdfast_federation_essential_site", "there only while a site has half of all roles"),
