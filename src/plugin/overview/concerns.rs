@@ -157,9 +157,9 @@ fn is_told_elsewhere(facts: &Overview<'_>, c: &Condition, urgency: Urgency, is_o
     }
 }
 
-/// U11: the rebuild is the answer to the full disks, and reports its own obstacles.
+/// U11: a running rebuild is the answer to the full disks, and reports its own obstacles.
 fn is_copying(facts: &Overview<'_>) -> bool {
-    facts.site.cluster.member_rebuild().is_some_and(|it| it.copies && it.completed_at.is_none())
+    facts.site.cluster.member_rebuild().is_some_and(|it| it.copies && it.progress_at.is_some())
 }
 
 fn of_disks(facts: &Overview<'_>) -> Vec<Concern> {

@@ -409,7 +409,8 @@ fn a_failed_disk_comes_first_and_ends_the_proof() {
 fn a_site_with_full_disks_serves_only_reads() {
     let full = with(healthy(), "QuorumAtRisk/DisksRefuseWrites");
     assert!(line(&answers(full.clone(), "reads only", "yes"), "Next:").contains("rebuild --data-size"));
-    let copying = answers(set(full, "status.memberRebuild", json!({"copies": true})), "reads only", "yes");
+    let record = json!({"engine": "lmdb", "generation": 1, "copies": true, "progressAt": THEN});
+    let copying = answers(set(full, "status.memberRebuild", record), "reads only", "yes");
     assert_eq!(line(&copying, "Needs you:"), "nothing");
 }
 
