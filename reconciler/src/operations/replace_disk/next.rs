@@ -90,7 +90,7 @@ impl Next {
 const SETTLING_SECONDS: i64 = 60;
 /// A Pod that has had no Node for this long is replaced. The scheduler may otherwise not try it again for five minutes.
 pub(super) const RESCHEDULE_SECONDS: i64 = 60;
-/// How often a running copy is recorded as progress, in seconds. One that hangs ends by itself.
+/// How often a running copy is recorded as progress, in seconds. Its Pod fails if the copy makes no progress.
 const COPY_SECONDS: i64 = 300;
 /// A deletion that takes longer than this needs an administrator.
 const DELETION_SECONDS: i64 = 120;
