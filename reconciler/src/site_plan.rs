@@ -300,6 +300,7 @@ impl<'a> Planner<'a> {
         if is_converged {
             condition::note_outdated(&mut warnings, roster);
         }
+        crate::site::members::disk_watch::note(&mut warnings, &observation.garage.disks);
         lifecycle_guard::note(&mut warnings, site, roster, self.input, self.now);
         if is_converged {
             upgrade::note(&mut warnings, roster, &observation.kubernetes);

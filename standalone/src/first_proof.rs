@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::text::units::count;
+use holdfast_reconciler::garage::Nodes;
 use holdfast_reconciler::observe::{GarageView, evaluate};
 use holdfast_reconciler::operations::proof::Workers;
 use holdfast_terminal::screen::Screen;
@@ -89,9 +90,15 @@ async fn knows_all(session: &Session, files: &crate::block_files::BlockFiles) ->
     }
     let client = observation.http(&session.http).client(&met.endpoint);
     for hash in &files.hashes {
-        client.find_block(node, hash).await.map_err(|error| {
-            format!("Node {short} has the file of block {hash}, but GetBlockInfo does not find that block: {error}.")
-        })?;
+        let known = client
+            .knows_block(Nodes::Itself, hash)
+            .await
+            .map_err(|error| format!("Node {short} cannot look up block {hash}: {error}."))?;
+        if known.get(&node) != Some(&true) {
+            return Err(format!(
+                "Node {short} has the file of block {hash}, but GetBlockInfo does not find that block."
+            ));
+        }
     }
     Ok(())
 }

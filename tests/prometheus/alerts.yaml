@@ -212,6 +212,13 @@ tests:
         values: 1x40
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="ReplicationFactorRaised",status="False",reason="ClosedToClients"}
         values: 1x40
+      # The volumes of a site with factor 2 are copied.
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-e",type="QuorumAtRisk",status="True",reason="PartitionsBelowQuorum"}
+        values: 1x40
+      - series: garage_holdfast_copying_volumes{namespace="objects",cluster="site-e"}
+        values: 1x40
+      - series: garage_holdfast_operation_progress_timestamp_seconds{namespace="objects",cluster="site-e",operation="replace-disk",stage="Running"}
+        values: 0+60x40
       # The members do not come back with their new secret.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="QuorumAtRisk",status="True",reason="PartitionsBelowQuorum"}
         values: 1x40

@@ -8,8 +8,8 @@ runbook_url: {{ printf "%s/%s" (trimSuffix "/" .) (replace ".md#" (print (dig "r
 {{- end }}
 {{- end }}
 {{- /* The sites whose members the operator has stopped together. A change of the factor reports Stalled if that lasts. One of the RPC
-secret has no such reason, so each of its steps gets 15 minutes. */}}
-{{- $downtime := `(garage_holdfast_condition{type="ReplicationFactorRaised",reason=~"ClosedToClients|RollingBack"} == 1 or time() - garage_holdfast_operation_progress_timestamp_seconds{operation="change-rpc-secret",stage="Running"} < 900)` }}
+secret has no such reason, so each of its steps gets 15 minutes. A copy of volumes reports progress. */}}
+{{- $downtime := `(garage_holdfast_condition{type="ReplicationFactorRaised",reason=~"ClosedToClients|RollingBack"} == 1 or time() - garage_holdfast_operation_progress_timestamp_seconds{operation="change-rpc-secret",stage="Running"} < 900 or garage_holdfast_copying_volumes == 1 and on (namespace, cluster) time() - garage_holdfast_operation_progress_timestamp_seconds{operation="replace-disk",stage="Running"} < 900)` }}
 {{- /* The operations that keep a rollout waiting, and that end with a proof. */}}
 {{- $long := `garage_holdfast_operation_progress_timestamp_seconds{operation=~"replace-disk|rebuild|removal|raise-factor",stage="Running"}` }}
 {{- with .Values.metrics.prometheusRule }}
@@ -206,6 +206,7 @@ spec:
         - alert: GarageFederationTurnLong
           expr: >-
             time() - garage_holdfast_federation_turn_timestamp_seconds > 7200
+            unless on (namespace, cluster) time() - {{ $long }} < 3600
           for: 5m
           labels:
             severity: warning

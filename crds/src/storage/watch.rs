@@ -39,6 +39,17 @@ pub struct Volume {
     pub state: State,
     /// When Garage's files, or the file system, were last seen to be gone or to be other ones.
     pub changed_at: Option<Time>,
+    /// The last time that the Node's clock was set back by more than a minute.
+    pub set_back: Option<SetBack>,
+}
+
+/// A step of a clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetBack {
+    /// The latest time that the clock has shown.
+    pub from: Time,
+    /// The time that it showed after the step.
+    pub to: Time,
 }
 
 /// The result of the last tests of a volume.

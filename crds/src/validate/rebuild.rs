@@ -121,11 +121,7 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
                 || state.is_requested && record.is_none_or(|it| it.remaining.contains(&member.to_string()))
         })
     });
-    let copies = if set.is_some() && !state.has_turn {
-        !cluster.full_disks().is_empty()
-    } else {
-        cluster.copies_volumes()
-    };
+    let copies = if set.is_some() { cluster.new_rebuild_copies() } else { cluster.copies_volumes() };
     let mut checked =
         check::possible(cluster, affected, Target { engine: &new.engine, group: group.as_ref(), copies });
     if set.is_some() && !state.has_turn {

@@ -80,6 +80,18 @@ pub struct NodeState {
     pub data_partition: Option<Partition>,
     /// File system under `metadata_dir`.
     pub metadata_partition: Option<Partition>,
+    /// What its disk watcher adds to these figures.
+    pub tested_full: TestedFull,
+}
+
+/// The disks on which a test found no space for a block. Garage's figures can be ten seconds old, are the sum of several paths, and
+/// ignore inodes and quotas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TestedFull {
+    /// One of the data volumes.
+    pub data: bool,
+    /// The metadata volume.
+    pub metadata: bool,
 }
 
 /// A file system's size, in bytes.

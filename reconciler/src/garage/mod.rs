@@ -25,8 +25,8 @@ pub(crate) mod wire;
 
 pub use answers::{
     BlockError, BlockErrors, Endpoint, Health, History, HistoryStatus, HistoryVersion, Layout,
-    LayoutParameters, NodeState, Partition, RepairKind, Role, Silence, StagedChange, Tracker, Worker,
-    WorkerState, ZoneRedundancy,
+    LayoutParameters, NodeState, Partition, RepairKind, Role, Silence, StagedChange, TestedFull, Tracker,
+    Worker, WorkerState, ZoneRedundancy,
 };
 pub(crate) use answers::{Requests, same_role};
 pub(crate) use client::Multi;

@@ -157,6 +157,7 @@ pub(crate) fn status(body: &[u8]) -> Result<(LayoutVersion, BTreeMap<NodeId, Nod
             last_seen_secs_ago: n.last_seen_secs_ago,
             data_partition: n.data_partition.map(Into::into),
             metadata_partition: n.metadata_partition.map(Into::into),
+            tested_full: super::TestedFull::default(),
         };
         (n.id, state)
     }))?;

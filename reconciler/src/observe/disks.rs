@@ -7,14 +7,17 @@ use holdfast_crds::reports::details::{DiskFault, FailedDisk};
 use holdfast_crds::reports::status::Time;
 
 use crate::garage::Pages;
+use crate::garage::TestedFull;
 
 /// The findings of one reconcile.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Disks {
     /// The volumes that have failed.
     pub failed: Vec<FailedDisk>,
-    /// For each node whose volumes were tested, whether one of them has no space for a block.
-    pub(crate) are_full: BTreeMap<NodeId, bool>,
+    /// For each node whose volumes were tested, those that have no space for a block.
+    pub(crate) are_full: BTreeMap<NodeId, TestedFull>,
+    /// P57: the nodes whose block checks may be hidden, with the time at which the last of them shows.
+    pub(crate) hidden_until: BTreeMap<NodeId, Time>,
     /// Why volumes of running members are not tested, as sentences.
     pub(crate) untested: Vec<String>,
     /// A member has a disk watcher.
@@ -27,6 +30,7 @@ impl Disks {
     pub(crate) const NONE: Self = Self {
         failed: Vec::new(),
         are_full: BTreeMap::new(),
+        hidden_until: BTreeMap::new(),
         untested: Vec::new(),
         are_watched: false,
         files: BTreeMap::new(),
@@ -35,6 +39,16 @@ impl Disks {
     /// How a volume of this node has failed.
     pub(crate) fn fault(&self, id: NodeId) -> Option<DiskFault> {
         self.failed.iter().find(|it| it.node_id == Some(id)).map(|it| it.fault)
+    }
+}
+
+impl super::GarageView {
+    /// Adds the findings, so that every rule about free space sees the disks that a test has found full.
+    pub(crate) fn add_disks(&mut self, disks: Disks) {
+        for (id, node) in self.core.iter_mut().flat_map(|core| &mut core.nodes) {
+            node.tested_full = disks.are_full.get(id).copied().unwrap_or_default();
+        }
+        self.disks = disks;
     }
 }
 
@@ -51,6 +65,12 @@ pub(crate) enum Files {
     Unknown(Time),
     /// At least so many are empty or have the wrong content.
     Damaged(usize),
+}
+
+/// P55: whether the write of a block that one node has may have been acknowledged. `others` says whether each other storage node has its
+/// file, if that is known. A file that only one of several copies has is left from a failed upload, or from a deletion that its node has missed.
+pub(crate) fn may_be_acknowledged(one_copy_is_enough: bool, others: &[Option<bool>]) -> bool {
+    one_copy_is_enough || others.iter().any(|has| *has != Some(false))
 }
 
 /// What Garage's counters say about the block writes of one node.
@@ -115,9 +135,11 @@ pub(crate) fn refusing(
         let Some(node) = core.nodes.get(id).filter(|it| it.is_up) else { return false };
         let mut partitions = [node.data_partition, node.metadata_partition].into_iter().flatten();
         disks.fault(*id).is_some()
-            || disks.are_full.get(id).copied().unwrap_or_else(|| {
+            || if disks.are_full.contains_key(id) {
+                node.tested_full != TestedFull::default()
+            } else {
                 partitions.any(|it| it.available < BLOCK && !super::evaluate::has_room(it))
-            })
+            }
     };
     all.filter(refuses).collect()
 }

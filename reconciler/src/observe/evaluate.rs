@@ -318,12 +318,24 @@ pub(crate) fn is_clearly_smaller(total: u64, wanted: u64) -> bool {
     total < wanted - wanted / 20
 }
 
+/// The disks of a node without enough free space, data first.
+pub(crate) fn full_disks(node: &NodeState) -> impl Iterator<Item = Disk> {
+    let disks = [
+        (Disk::Data, node.data_partition, node.tested_full.data),
+        (Disk::Metadata, node.metadata_partition, node.tested_full.metadata),
+    ];
+    disks
+        .into_iter()
+        .filter(|(_, space, is_full)| *is_full || space.is_some_and(|it| !has_room(it)))
+        .map(|it| it.0)
+}
+
 /// Evaluates a node's free space. A full partition is reported before an unknown one, and data before metadata.
 pub fn room(node: &NodeState) -> Room {
-    let disks = [(Disk::Data, node.data_partition), (Disk::Metadata, node.metadata_partition)];
-    if let Some((disk, _)) = disks.iter().find(|(_, p)| p.is_some_and(|p| !has_room(p))) {
-        return Room::None(*disk);
+    if let Some(disk) = full_disks(node).next() {
+        return Room::None(disk);
     }
+    let disks = [(Disk::Data, node.data_partition), (Disk::Metadata, node.metadata_partition)];
     disks.iter().find(|(_, p)| p.is_none()).map_or(Room::Enough, |(disk, _)| Room::Unknown(*disk))
 }
 
@@ -346,8 +358,8 @@ pub(crate) fn database_fault(garage: &GarageView, core: &Core, id: NodeId) -> Op
     if !fails && !matches!(garage.block_errors.get(&id), Some(Err(Silence::Failed))) {
         return None;
     }
-    let disk = core.nodes.get(&id).and_then(|node| node.metadata_partition);
-    Some(if disk.is_some_and(|disk| !has_room(disk)) { DatabaseFault::Full } else { DatabaseFault::Damaged })
+    let is_full = core.nodes.get(&id).is_some_and(|node| full_disks(node).any(|it| it == Disk::Metadata));
+    Some(if is_full { DatabaseFault::Full } else { DatabaseFault::Damaged })
 }
 
 /// Whether a Garage of this version notices a block that it could not write: from 2.3.0 on.

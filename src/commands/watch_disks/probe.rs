@@ -10,7 +10,7 @@ use std::time::Duration;
 use garage_holdfast::disks::read::{DATA_MARKER, PROBE, database_files};
 use holdfast_crds::operations::replace_disk::METADATA;
 use holdfast_crds::reports::status::Time;
-use holdfast_crds::storage::watch::{State, Volume};
+use holdfast_crds::storage::watch::{SetBack, State, Volume};
 use jiff::Timestamp;
 use nix::fcntl::{PosixFadviseAdvice::POSIX_FADV_DONTNEED, posix_fadvise};
 use nix::sys::statvfs::{FsFlags, statvfs};
@@ -26,6 +26,10 @@ const RECOVERIES: u32 = 3;
 /// Below this free space, it tries whether a block would fit. Whether it may use the reserved space depends on the user.
 const LOW: u128 = 16 << 20;
 const BLOCK: usize = 1 << 20;
+/// The length of the text in the file of the tests.
+const TEXT: usize = 64;
+/// The seconds by which a clock may go back unnoticed.
+const STEP: i64 = 60;
 
 /// What is reported about a volume.
 #[derive(Debug)]
@@ -43,7 +47,11 @@ const fn is_fault(state: State) -> bool {
 
 impl Status {
     pub(super) const fn new(name: String) -> Self {
-        Self { volume: Volume { name, state: State::Untested, changed_at: None }, waited: None, streak: 0 }
+        Self {
+            volume: Volume { name, state: State::Untested, changed_at: None, set_back: None },
+            waited: None,
+            streak: 0,
+        }
     }
 
     /// A second has passed.
@@ -98,6 +106,19 @@ impl Files {
     }
 }
 
+/// The text of the next test, and the last step of the clock (P57). The file keeps both, because a clock is often set at a reboot.
+pub(super) fn next_text(last: &str, now: Time) -> (String, Option<SetBack>) {
+    let times: Vec<Time> = last.split_whitespace().map_while(|it| it.parse().ok().map(Time::new)).collect();
+    let known = if let [_, from, to] = times[..] { Some(SetBack { from, to }) } else { None };
+    let new = times.first().filter(|it| it.seconds_since(now) > STEP);
+    let set_back = new
+        .map(|from| SetBack { from: known.map_or(*from, |it| it.from.max(*from)), to: now })
+        .or(known)
+        .filter(|it| it.from > now);
+    let text = format!("{now}{}", set_back.map_or_default(|it| format!(" {} {}", it.from, it.to)));
+    (format!("{text:<0$}\n", TEXT - 1), set_back)
+}
+
 /// One volume.
 pub(super) struct Disk {
     path: PathBuf,
@@ -105,6 +126,8 @@ pub(super) struct Disk {
     may_sleep: bool,
     pub(super) status: Arc<Mutex<Status>>,
     files: Option<Files>,
+    /// Whether those files are known to be on the disk.
+    is_synced: bool,
     /// Its free blocks when it last passed a test.
     free: Option<u128>,
     /// The last error that was logged.
@@ -115,7 +138,7 @@ impl Disk {
     pub(super) fn new(path: PathBuf, is_written: bool, may_sleep: bool) -> Self {
         let status =
             Arc::new(Mutex::new(Status::new(path.file_name().unwrap_or_default().display().to_string())));
-        Self { path, is_written, may_sleep, status, files: None, free: None, error: None }
+        Self { path, is_written, may_sleep, status, files: None, is_synced: false, free: None, error: None }
     }
 
     /// Starts its thread.
@@ -160,6 +183,8 @@ impl Disk {
         if self.files.as_ref().is_some_and(|then| !files.as_ref().is_some_and(|it| it.continues(then))) {
             lock(&self.status).volume.changed_at = Some(Time::new(Timestamp::now()));
         }
+        self.is_synced &=
+            files.as_ref().zip(self.files.as_ref()).is_some_and(|(now, then)| now.continues(then));
         self.files = files;
         let unless_empty = |state| if self.files.is_some() { state } else { State::Empty };
         let space = self.access(|| Ok(statvfs(&self.path)?))?;
@@ -175,6 +200,10 @@ impl Disk {
         self.free = None;
         if self.is_written {
             self.write(u128::from(space.blocks_available()) * u128::from(space.fragment_size()) < LOW)?;
+            if self.files.is_some() && !self.is_synced {
+                self.access(|| self.sync_files())?;
+                self.is_synced = true;
+            }
         } else if self.files.is_some() {
             self.read_from_disk(&File::open(self.path.join(DATA_MARKER))?, &mut [0])?;
         }
@@ -202,6 +231,22 @@ impl Disk {
         Ok(Files { device, marker: public, databases })
     }
 
+    /// Garage does not sync its key or its marker, so a power cut could leave them empty.
+    fn sync_files(&self) -> io::Result<()> {
+        let names: &[&str] = if self.path.ends_with(METADATA) {
+            &["node_key", "node_key.pub", "."]
+        } else {
+            &[DATA_MARKER, "."]
+        };
+        for name in names {
+            match File::open(self.path.join(name)) {
+                Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}
+                file => file?.sync_all()?,
+            }
+        }
+        Ok(())
+    }
+
     /// The file is overwritten in place, so its sync does not wait for the file system's journal, and with it for Garage's writes.
     fn write(&self, is_low: bool) -> io::Result<()> {
         let path = self.path.join(PROBE);
@@ -224,7 +269,10 @@ impl Disk {
                 }
             })
         })?;
-        let text = format!("{:<63}\n", Timestamp::now().to_string());
+        let mut last = [0; TEXT];
+        self.access(|| file.read_at(&mut last, 0))?;
+        let (text, set_back) = next_text(&String::from_utf8_lossy(&last), Time::new(Timestamp::now()));
+        lock(&self.status).volume.set_back = set_back;
         self.access(|| file.write_all(text.as_bytes()))?;
         self.access(|| file.sync_data())?;
         let mut read = vec![0; text.len()];

@@ -168,3 +168,22 @@ async fn only_the_operator_is_told_about_block_files() {
         }
     }
 }
+
+#[test]
+fn a_clock_that_is_set_back_is_reported_until_it_has_caught_up() {
+    let at = |seconds: i64| Time::new("2027-01-01T00:00:00Z".parse().unwrap()).plus_seconds(seconds);
+    let mut text = "\0".repeat(64);
+    for (now, step) in [
+        (7200, None),
+        (7170, None),
+        (10, Some((7170, 10))),
+        (500, Some((7170, 10))),
+        (20, Some((7170, 20))),
+        (7171, None),
+    ] {
+        let set_back;
+        (text, set_back) = super::probe::next_text(&text, at(now));
+        assert_eq!(set_back, step.map(|(from, to)| watch::SetBack { from: at(from), to: at(to) }), "{now}");
+        assert_eq!(text.len(), 64);
+    }
+}

@@ -56,6 +56,7 @@ fn whole() -> Observation {
         last_seen_secs_ago: None,
         data_partition: disk,
         metadata_partition: disk,
+        tested_full: holdfast_reconciler::garage::TestedFull::default(),
     };
     let health = Health {
         status: "healthy".to_owned(),

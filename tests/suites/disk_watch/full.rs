@@ -41,7 +41,7 @@ pub(super) async fn moves(machines: &Machines, copies: usize) -> Result<()> {
             .kubectl("get garagecluster site-a -o jsonpath={.status.details.fullDisks[*].member}")
             .await?;
         let status = admin.run("status --view short", 0).await?;
-        if status.contains("reads only") && full.split(' ').count() == copies {
+        if status.contains("reads only") && full.split_whitespace().count() == copies {
             Ok(())
         } else {
             Err(status.into())

@@ -286,6 +286,13 @@ pub(crate) async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) ->
     let mut release = Release::install(&bed, 1, json!({"kubernetes.io/hostname": "kn-1"})).await?;
     release.follow(&[], "Apply the manifests").await?;
     release.expect_refusals(0, "has taken over the identity").await?;
+    let status = eventually("status shows the move", async || {
+        let status = release.admin.run("status --view short", 0).await?;
+        if status.contains("moving in: 0 of 1") { Ok(status) } else { Err(status.into()) }
+    })
+    .await?;
+    let words = status.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(!words.contains("Clients served: no") && !words.contains("replace-disk"), "{status}");
     assert!(release.follow(&[], "Stop Pod garage-0").await?.contains("Clients fail until it runs"));
     eventually("the member has a Pod", async || release.admin.kubectl("get pod garage-node-0-0").await)
         .await?;

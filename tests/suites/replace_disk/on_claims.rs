@@ -29,6 +29,8 @@ async fn annotations(admin: &Admin) -> Result<String> {
 
 pub(crate) async fn a_mistake_is_refused_before_anything_is_changed(bed: Arc<Bed>) -> TestResult {
     let admin = admin(&bed).await?;
+    // The operator records the credentials in annotations after the site is up.
+    admin.kubectl(r"wait garagecluster/site-a --timeout=10m --for=jsonpath={.metadata.annotations.garage\.rajsingh\.info/static-credentials-sources}").await?;
     let (member, before) = (admin.member_on("kn-2").await?, annotations(&admin).await?);
     for (flags, code, words) in [
         ("kn-9 --yes", 1, "its members are"),

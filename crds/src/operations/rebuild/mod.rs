@@ -134,7 +134,7 @@ impl GarageCluster {
         open_token(self.annotation(REBUILD), status.spent_requests.as_ref().unwrap_or(&none), completed)
     }
 
-    /// U11: whether the requested rebuild, or the turn that is left of one, copies volumes. A new one does if a disk is full.
+    /// U11: whether the requested rebuild, or the turn that is left of one, copies volumes.
     pub fn copies_volumes(&self) -> bool {
         let token = self.rebuild_token();
         match self.member_rebuild() {
@@ -144,8 +144,15 @@ impl GarageCluster {
             {
                 record.copies
             }
-            _ => token.is_some() && !self.full_disks().is_empty(),
+            _ => token.is_some() && self.new_rebuild_copies(),
         }
+    }
+
+    /// U11: the same for a request with a new token. It copies if a disk is full, unless it continues a turn that does not.
+    pub fn new_rebuild_copies(&self) -> bool {
+        self.member_rebuild()
+            .filter(|it| it.current.is_some())
+            .map_or(!self.full_disks().is_empty(), |it| it.copies)
     }
 
     /// U11: whether the claims and the capacities wait for a copy. After a cancellation they may grow in place.

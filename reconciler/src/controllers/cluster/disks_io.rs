@@ -43,8 +43,9 @@ pub(super) async fn read(
     let view = &observation.kubernetes;
     let pods = disk_watch::pods(view).filter(|pod| load::is_on_ready_node(view, pod)).collect();
     let reports = ask(&shared.context.http, pods).await;
-    (observation.garage.disks, memory.writes) =
-        disk_watch::evaluate(observation, memory, &reports, &Writes::of(pages));
+    let (disks, writes) = disk_watch::evaluate(observation, memory, &reports, &Writes::of(pages));
+    observation.garage.add_disks(disks);
+    memory.writes = writes;
 }
 
 /// A request for each site whose watchers answer differently than at the last poll.

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::Shared;
 
 use crate::garage::{Client, Error, Http, Nodes, Watcher, printable};
-use crate::observe::disks::Files;
+use crate::observe::disks::{Files, may_be_acknowledged};
 use crate::observe::kubernetes::{started_at, watcher_address};
 use crate::observe::{KubernetesView, Observation, evaluate};
 use crate::operations::proof_input;
@@ -139,8 +139,7 @@ async fn compare(
     if damaged > 0 { Files::Damaged(damaged) } else { Files::Sound }
 }
 
-/// Whether no node has a reference to a block, deleted or not, although it may be on as many nodes as acknowledge a write. A file
-/// that only one of several copies has is left from a failed upload, or from a deletion that its node has missed.
+/// Whether no node has a reference to a block, deleted or not, although its write may have been acknowledged.
 async fn is_lost(
     client: &Client,
     observation: &Observation,
@@ -151,16 +150,23 @@ async fn is_lost(
     if client.knows_block(Nodes::Itself, hash).await?.remove(&own).ok_or(Error::Malformed)? {
         return Ok(false);
     }
-    let mut may_be_acknowledged = running_config::acknowledges_one_copy(&observation.kubernetes)
-        || proof_input::copies(&observation.kubernetes.cluster).is_none_or(|copies| copies < 2);
-    let others: Vec<NodeId> =
-        observation.garage.core.iter().flat_map(evaluate::storage_nodes).filter(|id| *id != own).collect();
-    for other in others {
-        may_be_acknowledged = may_be_acknowledged
-            || match members.iter().find(|it| it.id == other) {
-                Some(member) => member.watcher.has_block(hash).await.unwrap_or(true),
-                None => true,
-            };
+    let mut others = Vec::new();
+    for other in observation
+        .garage
+        .core
+        .iter()
+        .flat_map(evaluate::storage_nodes)
+        .filter(|id| *id != own)
+        .collect::<Vec<_>>()
+    {
+        others.push(match members.iter().find(|it| it.id == other) {
+            Some(member) => member.watcher.has_block(hash).await.ok(),
+            None => None,
+        });
     }
-    Ok(may_be_acknowledged && !client.knows_block(Nodes::All, hash).await?.into_values().any(|knows| knows))
+    let view = &observation.kubernetes;
+    let one_is_enough = running_config::acknowledges_one_copy(view)
+        || proof_input::copies(&view.cluster).is_none_or(|copies| copies < 2);
+    Ok(may_be_acknowledged(one_is_enough, &others)
+        && !client.knows_block(Nodes::All, hash).await?.into_values().any(|knows| knows))
 }

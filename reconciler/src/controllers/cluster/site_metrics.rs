@@ -47,6 +47,8 @@ pub(super) struct SiteMetrics {
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
     without_room: Option<i64>,
+    /// U11: the only member that is down is stopped for a copy.
+    is_copying: bool,
     failed_disks: Vec<FailedDisk>,
     /// By member.
     snapshots: BTreeMap<String, Snapshots>,
@@ -62,6 +64,12 @@ impl SiteMetrics {
             self.rollout.clone_from(&status.member_rollout);
             self.gateways.clone_from(&status.gateways);
             self.failed_disks = status.details.as_ref().map_or_default(|it| it.failed_disks.clone());
+            let is_alone = status
+                .health
+                .as_ref()
+                .is_none_or(|it| it.storage_nodes <= it.storage_nodes_ok.map(|up| up + 1));
+            self.is_copying = is_alone
+                && status.member_rebuild.as_ref().is_some_and(|it| it.copies && it.current.is_some());
             let federation = status.federation.as_ref();
             self.turn =
                 federation.and_then(Federation::holder).map(|(site, turn)| (site.zone.clone(), turn.since));
@@ -209,6 +217,11 @@ const PER_SITE: &[(&str, &str, Read)] = &[
         "proof_ended_by_restart",
         "1 if only restarts by the operator have ended the last proof, otherwise 0",
         |f| Some((f.redundancy.as_ref()?.verification.as_ref()?.ended_by_restart == Some(true)).into()),
+    ),
+    (
+        "copying_volumes",
+        "1 while the volumes of a member are copied and no other member is down, otherwise 0",
+        |f| Some(f.is_copying.into()),
     ),
     ("proof_stage_launches", "Repairs launched for the current stage; at most 3", |f| {
         Some(f.redundancy.as_ref()?.verification.as_ref()?.evidence.as_ref()?.launches.unwrap_or(0).into())

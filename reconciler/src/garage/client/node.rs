@@ -48,19 +48,8 @@ impl Client {
         Multi(wire::multi(&body, TableSizes::from_statistics)?).into_one(node)
     }
 
-    /// `GetBlockInfo`, which succeeds only if the node's own table has a reference to the block, deleted or not.
-    pub async fn find_block(&self, node: NodeId, hash: &str) -> Result<(), Error> {
-        let (path, block) = (format!("GetBlockInfo?node={node}"), serde_json::json!({ "blockHash": hash }));
-        let body = self.call(Method::POST, &path, Some(&block), self.http.deadlines.read).await?;
-        Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
-    }
-
-    /// The same, but it tells a node that has no reference from one that has not answered, which has no entry.
-    pub(crate) async fn knows_block(
-        &self,
-        nodes: Nodes,
-        hash: &str,
-    ) -> Result<BTreeMap<NodeId, bool>, Error> {
+    /// `GetBlockInfo`: whether each node's own table has a reference to a block, deleted or not. A node that has not answered has no entry.
+    pub async fn knows_block(&self, nodes: Nodes, hash: &str) -> Result<BTreeMap<NodeId, bool>, Error> {
         let (path, block) = (format!("GetBlockInfo?node={nodes}"), serde_json::json!({ "blockHash": hash }));
         wire::knows_block(&self.call(Method::POST, &path, Some(&block), self.http.deadlines.read).await?)
     }

@@ -181,7 +181,15 @@ impl<'a> Facts<'a> {
         });
         let up = state.is_some_and(|s| s.is_up) && !young;
         let raw = self.garage.workers.get(&id).and_then(|r| r.as_ref().ok());
-        let workers = raw.and_then(|list| Workers::read(list));
+        let mut workers = raw.and_then(|list| Workers::read(list));
+        // P57: the workers are idle although the queue may hold checks that should have run.
+        if let Some(resync) = workers
+            .as_mut()
+            .map(|it| &mut it.resync)
+            .filter(|it| it.queue != Some(0) && self.garage.disks.hidden_until.contains_key(&id))
+        {
+            resync.idle = resync.idle.and(Some(false));
+        }
         let in_error = self.garage.block_errors.get(&id).and_then(|r| r.as_ref().ok());
         let block_errors = in_error.map(|errors| errors.missing);
         let total = |p: Option<Partition>| p.map(|p| i64::try_from(p.total).unwrap_or(i64::MAX));

@@ -95,7 +95,10 @@ fn with_progress(
     }
     // A state file is cheap to write, and the next observation may be a week away.
     let exact = if f.site.alone { None } else { rollback::set_aside(&mut next, previous) };
-    let changed = previous != Some(&next);
+    // The member can be stopped, and start on a larger disk, before the next write is due.
+    let unscrubbed =
+        |nodes: &[NodeRedundancy]| nodes.iter().filter_map(|it| it.no_room_seen_at).collect::<Vec<_>>();
+    let changed = previous != Some(&next) || unscrubbed(&nodes) != unscrubbed(before);
     if nodes != before && (changed || due(next.progress_observed_at)) {
         next.nodes = nodes;
         next.progress_observed_at = Some(now);

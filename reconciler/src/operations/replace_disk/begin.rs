@@ -3,6 +3,7 @@
 use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::operations::operation::{Kind, Start};
+use holdfast_crds::operations::remedies::{Remedies, Remedy};
 use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
 use holdfast_crds::reports::conditions::OutOfServiceReason;
 use holdfast_crds::reports::status::{Phase, Time};
@@ -86,9 +87,12 @@ fn check_space(site: &SiteView, member: &MemberName, skips_proof: bool) -> Resul
     } else {
         "Free some space, or see 'Fix a full disk' in the manual".to_owned()
     };
+    // The single steps are a way out only for a broken member that can be held.
+    let can_hold = Remedies::of(&site.cluster).permit(Remedy::Rescue)
+        && Fault::of(site, member, Machine::Unknown).is_some();
     match site.cluster.full_disks().iter().min_by_key(|it| it.member == name) {
-        Some(full) if full.member != name && skips_proof => refuse(format!(
-            "the {} disk of {} is full, so the proof after the refill of {member} could not complete. If {member} is broken, first give it \
+        Some(full) if full.member != name && skips_proof && can_hold => refuse(format!(
+            "the {} disk of {} is full, so the proof after the refill of {member} could not complete. First give it \
              new disks as in 'Replace a disk step by step' in the manual, without the proofs. {larger}",
             full.volume, full.member
         )),

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::operations::replace_disk::is_storage;
+use holdfast_crds::operations::replace_disk::{METADATA, is_storage};
 use holdfast_crds::reports::details::{DiskFault, FailedDisk};
 use holdfast_crds::reports::status::Time;
-use holdfast_crds::storage::watch::{CONTAINER, Report, State, Volume};
+use holdfast_crds::storage::watch::{CONTAINER, Report, SetBack, State, Volume};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::identity;
 use crate::garage::Error;
+use crate::garage::TestedFull;
 use crate::observe::disks::{Disks, Writes};
 use crate::observe::evaluate::{self, Room};
 use crate::observe::kubernetes::{started_at, watcher_address};
@@ -77,7 +78,12 @@ pub(crate) fn evaluate(
         let is_tested = report.is_some()
             && volumes().all(|it| !matches!(it.state, State::Untested | State::Forbidden | State::Asleep));
         if is_tested {
-            disks.are_full.extend(answering.map(|id| (id, volumes().any(|it| it.state == State::Full))));
+            let is_full = |of_metadata: bool| {
+                volumes().any(|it| it.state == State::Full && (it.name == METADATA) == of_metadata)
+            };
+            disks.are_full.extend(
+                answering.map(|id| (id, TestedFull { data: is_full(false), metadata: is_full(true) })),
+            );
         } else if let Some((run, id)) = run.clone().zip(answering) {
             let (refuses, next) =
                 count(observation, id, writes.get(&id), memory.writes.get(&run), !counted.is_empty());
@@ -87,6 +93,9 @@ pub(crate) fn evaluate(
             found = counted;
         }
         disks.failed.append(&mut found);
+        disks
+            .hidden_until
+            .extend(node_id.zip(report).and_then(|(id, report)| Some((id, hidden_until(view, id, report)?))));
         disks.are_watched |= watcher_address(pod).is_some();
         disks.untested.extend(
             untested(pod, reports.get(&uid)).filter(|_| run.is_some()).map(|why| format!("{member} {why}")),
@@ -95,6 +104,27 @@ pub(crate) fn evaluate(
     disks.failed.sort_by(|a, b| (&a.member, &a.volume).cmp(&(&b.member, &b.volume)));
     disks.untested.sort();
     (disks, baselines)
+}
+
+/// P57: until when a node does not show the block checks that it queued before its clock was set back. A later blocks repair has queued
+/// them all again.
+fn hidden_until(view: &KubernetesView, id: NodeId, report: &Report) -> Option<Time> {
+    let SetBack { from, to } = report.volumes.iter().filter_map(|it| it.set_back).max_by_key(|it| it.from)?;
+    let is_repaired = view.cluster.verification().is_some_and(|proof| {
+        proof.verified_at > Some(to) && proof.verified_at <= Some(report.now)
+            || proof.started_at > Some(to) && proof.completed_node_ids.contains(&id)
+    });
+    (report.now < from && !is_repaired).then_some(from)
+}
+
+/// P57: names the first such node.
+pub(crate) fn note(warnings: &mut Vec<String>, disks: &Disks) {
+    warnings.extend(disks.hidden_until.first_key_value().map(|(id, until)| {
+        format!(
+            "the clock of storage node {} was set back, so it may not fetch missing blocks before {until}: request a new proof, or wait until then",
+            id.short()
+        )
+    }));
 }
 
 /// `age` gives the seconds for which the running Garage had run at a time. `has_files`: it has had the time to create them.

@@ -12,6 +12,7 @@ use holdfast_crds::text::list;
 use kube::ResourceExt as _;
 
 use crate::observe::disks::refusing;
+use crate::observe::evaluate::{Disk, Room};
 use crate::observe::{Core, Observation, ZoneRedundancy, evaluate};
 
 /// The most members in a message.
@@ -53,22 +54,22 @@ pub(crate) fn describe(cluster: &GarageCluster, failed: &[FailedDisk]) -> String
     format!("{what}: {hangs}{}", Remedies::of(cluster).advise(Remedy::Rescue, &replace))
 }
 
-/// `status.details.fullDisks`. It stays as it is while Garage is not observed.
+/// `status.details.fullDisks`. The entries of a member stay as they are while its free space is not known.
 pub(crate) fn full(observation: &Observation) -> Vec<FullDisk> {
     let view = &observation.kubernetes;
+    let stored = view.cluster.full_disks();
     let (Ok(core), Some(nodes)) = (&observation.garage.core, &view.garage_nodes) else {
-        return view.cluster.full_disks().to_vec();
+        return stored.to_vec();
     };
-    let states = nodes
-        .values()
-        .filter_map(|it| Some((it.member()?, core.nodes.get(&it.node_id()?).filter(|it| it.is_up)?)));
     let mut all = Vec::new();
-    for (member, state) in states {
-        let disks = [("data", state.data_partition), (METADATA, state.metadata_partition)].into_iter();
-        let full = disks.filter(|(_, partition)| partition.is_some_and(|it| !evaluate::has_room(it)));
-        all.extend(
-            full.map(|(volume, _)| FullDisk { member: member.to_string(), volume: volume.to_owned() }),
-        );
+    for (member, id) in nodes.values().filter_map(|it| Some((it.member()?.to_string(), it.node_id()?))) {
+        match core.nodes.get(&id).filter(|it| it.is_up && !matches!(evaluate::room(it), Room::Unknown(_))) {
+            Some(state) => all.extend(evaluate::full_disks(state).map(|disk| FullDisk {
+                member: member.clone(),
+                volume: if disk == Disk::Data { "data" } else { METADATA }.to_owned(),
+            })),
+            None => all.extend(stored.iter().filter(|it| it.member == member).cloned()),
+        }
     }
     all
 }

@@ -50,13 +50,37 @@ fn cut_off<'a>(site: &Site, member: &Member<'a>, input: &Input<'_>, now: Timesta
     let core = input.observation.garage.core.as_ref().ok().filter(|core| is_representative(core))?;
     let silence =
         i64::try_from(core.nodes.get(&member.recorded?).filter(|it| !it.is_up)?.last_seen_secs_ago?).ok()?;
+    misses_midnight(site, pod, silence, now).then_some(pod)
+}
+
+/// Whether a Pod's init container is too old for a midnight within so many seconds of silence, or just after them.
+fn misses_midnight(site: &Site, pod: &Pod, silence: i64, now: Timestamp) -> bool {
     let day = |second: i64| second.div_euclid(86_400);
     let has_midnight = site.local_days
         || day(now.as_second().saturating_sub(silence)) < day(now.as_second() + AHEAD.as_secs());
-    (silence >= CUT_OFF
-        && has_midnight
-        && now.duration_since(last_run(pod)?.finished_at.as_ref()?.0) >= LASTS)
-        .then_some(pod)
+    let ran = last_run(pod).and_then(|it| it.finished_at.as_ref());
+    silence >= CUT_OFF && has_midnight && ran.is_some_and(|it| now.duration_since(it.0) >= LASTS)
+}
+
+/// For how many seconds the members, which all see each other, have lacked a quorum because they do not hear the other sites. A member
+/// that has just started counts as down, so their Pods are replaced one at a time.
+fn site_cut_off(members: &Roster<'_>, input: &Input<'_>, now: Timestamp) -> Option<i64> {
+    let core = input
+        .observation
+        .garage
+        .core
+        .as_ref()
+        .ok()
+        .filter(|it| it.health.partitions_quorum < it.health.partitions)?;
+    let runs = |member: &Member<'_>| {
+        member.identity().is_some_and(|id| evaluate::is_up(core, id))
+            && member.pod.and_then(started_at).is_some_and(|at| now.duration_since(at).as_secs() >= CUT_OFF)
+    };
+    let down = evaluate::storage_nodes(core).filter_map(|id| core.nodes.get(&id)).filter(|it| !it.is_up);
+    // A process that has started since has never heard them.
+    let silences =
+        down.map(|it| it.last_seen_secs_ago.and_then(|ago| i64::try_from(ago).ok()).unwrap_or(i64::MAX));
+    silences.min().filter(|_| members.all.values().all(runs))
 }
 
 /// N214: the Pod of a member whose database may have been emptied since its init containers ran. Only one is down at a time.
@@ -104,9 +128,15 @@ pub(crate) fn plan(
     let replaceable = || members.all.values().filter(|member| may_replace(site, member));
     let due = replaceable()
         .filter_map(|member| expired(member, input, now).or_else(|| cut_off(site, member, input, now)));
-    actions.extend(
-        due.chain(replaceable().find_map(|member| unchecked(members, member, input, now))).map(pods::delete),
-    );
+    let of_site = site_cut_off(members, input, now).and_then(|silence| {
+        replaceable().filter(|it| !it.held).find_map(|it| {
+            it.pod.filter(|pod| {
+                pod.metadata.deletion_timestamp.is_none() && misses_midnight(site, pod, silence, now)
+            })
+        })
+    });
+    let one = of_site.or_else(|| replaceable().find_map(|member| unchecked(members, member, input, now)));
+    actions.extend(due.chain(one).map(pods::delete));
 }
 
 /// N56: names the first member that the init container does not protect.

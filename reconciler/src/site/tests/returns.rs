@@ -268,6 +268,31 @@ fn the_init_container_runs_again_for_a_member_that_is_cut_off(
 }
 
 #[rstest]
+#[case::through_midnight(Some(3700), 0, true)]
+#[case::since_before_this_process(None, 0, true)]
+#[case::since_after_midnight(Some(1800), 0, false)]
+#[case::with_a_quorum(Some(3700), 256, false)]
+fn the_init_container_runs_again_on_a_site_that_is_cut_off(
+    #[case] silence: Option<u64>,
+    #[case] quorate: u32,
+    #[case] is_deleted: bool,
+) {
+    let mut world = site(|_| {});
+    ran(&mut world, "2026-11-29T12:00:00Z", None);
+    let mut observation = world.observe();
+    let (core, own, remote) =
+        (observation.garage.core.as_mut().unwrap(), world.disks["kn-3"].id, "ab".repeat(32).parse().unwrap());
+    core.layout.roles.insert(remote, core.layout.roles[&own].clone());
+    core.nodes.insert(
+        remote,
+        crate::observe::NodeState { is_up: false, last_seen_secs_ago: silence, ..core.nodes[&own].clone() },
+    );
+    core.health.partitions_quorum = quorate;
+    let deletes = |action: &Action| matches!(action, Action::Delete { target, .. } if target.name == POD);
+    assert_eq!(world.plan_on(&observation).actions.iter().any(deletes), is_deleted);
+}
+
+#[rstest]
 #[case::restarted_in_its_pod(1, true)]
 #[case::checked_at_its_start(0, false)]
 fn the_disk_check_runs_again_for_a_member_whose_database_may_be_emptied(

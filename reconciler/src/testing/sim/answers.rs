@@ -20,6 +20,7 @@ pub(crate) fn node(is_up: bool, disk: Partition) -> NodeState {
         last_seen_secs_ago: None,
         data_partition: Some(disk),
         metadata_partition: Some(disk),
+        tested_full: crate::garage::TestedFull::default(),
     }
 }
 

@@ -265,6 +265,7 @@ fn core(g: &Garage, at: usize) -> Core {
         let up = g.sees_up(at, i);
         let [data_partition, metadata_partition] = partitions(g, n).map(Some);
         let state = NodeState {
+            tested_full: crate::garage::TestedFull::default(),
             is_up: up,
             draining: draining && !n.storage,
             addr: None,

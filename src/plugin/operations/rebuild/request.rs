@@ -124,7 +124,7 @@ pub(crate) fn intent(site: &SiteView, arguments: &Arguments, now: Timestamp) -> 
     }
     let group = target.group_volumes();
     let members = || site.members().filter(|node| node.member().is_some());
-    let copies = if has_turn { cluster.copies_volumes() } else { !cluster.full_disks().is_empty() };
+    let copies = cluster.new_rebuild_copies();
     check::possible(
         cluster,
         members(),

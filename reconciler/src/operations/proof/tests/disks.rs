@@ -68,3 +68,45 @@ fn only_a_restart_by_the_operator_is_no_outage(#[values(false, true)] is_planned
     w.run(120, 60).unwrap();
     assert_eq!((w.phase(), v(&w).ended_by_restart), (Phase::Idle, is_planned.then_some(true)));
 }
+
+#[rstest]
+#[case::only_here(false, [Some(false), Some(false)], false)]
+#[case::on_a_quorum(false, [Some(false), Some(true)], true)]
+#[case::unanswered(false, [Some(false), None], true)]
+#[case::one_copy_is_enough(true, [Some(false), Some(false)], true)]
+fn an_unknown_file_counts_if_its_write_may_have_been_acknowledged(
+    #[case] one: bool,
+    #[case] others: [Option<bool>; 2],
+    #[case] counts: bool,
+) {
+    assert_eq!(crate::observe::disks::may_be_acknowledged(one, &others), counts);
+}
+
+#[test]
+fn a_full_disk_of_an_old_garage_is_recorded_although_no_write_of_the_status_is_due() {
+    let mut w = World::new(Garage::new(7, GarageVersion::V200, 3, 0), SiteRole::Unset);
+    w.run(10, 5).unwrap();
+    for is_full in [true, false] {
+        w.garage.fill(1, true, is_full);
+        w.run(10, 5).unwrap();
+    }
+    w.request("one");
+    w.run(120, 60).unwrap();
+    assert!(message(&w).contains("scrub that node"), "{}", message(&w));
+}
+
+#[test]
+fn no_proof_ends_while_a_node_may_hide_checks_in_its_queue() {
+    let mut w = world();
+    w.disks.hidden_until.insert(identity(1), time(1_000_000));
+    w.request("one");
+    for _ in 0..90 {
+        w.garage.write();
+        w.run(60, 60).unwrap();
+    }
+    assert_eq!(w.phase(), Phase::Settling, "{}", message(&w));
+    w.disks.hidden_until.clear();
+    w.garage.write();
+    w.run(60, 60).unwrap();
+    assert_eq!(w.phase(), Phase::Verified, "{}", message(&w));
+}

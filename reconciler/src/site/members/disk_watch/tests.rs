@@ -27,7 +27,7 @@ fn at(seconds: i64) -> Time {
 fn report(state: State, changed: Option<i64>, now: i64) -> Report {
     Report {
         now: at(now),
-        volumes: vec![Volume { name: "data".to_owned(), state, changed_at: changed.map(at) }],
+        volumes: vec![Volume { name: "data".to_owned(), state, changed_at: changed.map(at), set_back: None }],
     }
 }
 
@@ -36,8 +36,8 @@ fn observe(world: &World, answer: Option<&Report>) -> Observation {
     let (mut observation, works) = (world.observe(), report(State::Works, None, 600));
     let of = |pod: &Pod| Some((pod.uid()?, Ok(if pod.name_any() == POD { answer? } else { &works }.clone())));
     let reports = pods(&observation.kubernetes).filter_map(of).collect();
-    observation.garage.disks =
-        evaluate(&observation, &world.memory(&observation), &reports, &BTreeMap::new()).0;
+    let (disks, _) = evaluate(&observation, &world.memory(&observation), &reports, &BTreeMap::new());
+    observation.garage.add_disks(disks);
     observation
 }
 
@@ -144,4 +144,43 @@ fn a_member_whose_watcher_is_not_ready_stays_in_the_service() {
     world.settle();
     assert_eq!(world.get(Kind::Service, NAME).unwrap()["spec"]["publishNotReadyAddresses"], true);
     assert!(world.plan().condition.unwrap().is_true());
+}
+
+#[test]
+fn a_disk_that_a_test_finds_full_is_full_whatever_garage_reports() {
+    let mut world = site(&json!({}));
+    let id = world.disks["kn-2"].id;
+    let observation = observe(&world, Some(&report(State::Full, None, 600)));
+    assert_eq!(
+        evaluate::room(&observation.garage.core.as_ref().unwrap().nodes[&id]),
+        Room::None(evaluate::Disk::Data)
+    );
+    let full = json!([{"member": "fast/kn-2", "volume": "data"}]);
+    assert_eq!(json!(disks::full(&observation)), full);
+
+    world.edit(Kind::GarageCluster, NAME, |it| it["status"]["details"] = json!({"fullDisks": full}));
+    assert_eq!(disks::full(&observe(&world, Some(&report(State::Works, None, 600)))), []);
+    world.connected.remove(&id);
+    assert_eq!(json!(disks::full(&observe(&world, None))), full, "it is down, so nothing newer is known");
+}
+
+#[rstest]
+#[case::no_proof(600, json!(null), true)]
+#[case::the_clock_has_caught_up(7200, json!(null), false)]
+#[case::earlier_proof(600, json!({"phase": "Verified", "startedAt": at(0), "verifiedAt": at(100)}), true)]
+#[case::proof_by_the_wrong_clock(600, json!({"phase": "Verified", "verifiedAt": at(7000)}), true)]
+#[case::later_proof(600, json!({"phase": "Verified", "startedAt": at(400), "verifiedAt": at(500)}), false)]
+#[case::before_its_turn(600, json!({"phase": "ScanningBlocks", "startedAt": at(400)}), true)]
+fn checks_are_hidden_after_a_clock_was_set_back(
+    #[case] now: i64,
+    #[case] proof: Value,
+    #[case] is_hidden: bool,
+) {
+    let mut world = site(&json!({}));
+    world.edit(Kind::GarageCluster, NAME, |it| it["status"]["redundancy"] = json!({"verification": proof}));
+    let mut answer = report(State::Works, None, now);
+    answer.volumes[0].set_back = Some(SetBack { from: at(7200), to: at(300) });
+    let mut warnings = Vec::new();
+    note(&mut warnings, &observe(&world, Some(&answer)).garage.disks);
+    assert_eq!(warnings.concat().contains(&format!("before {}", at(7200))), is_hidden, "{warnings:?}");
 }
