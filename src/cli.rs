@@ -39,12 +39,14 @@ pub(crate) enum Command {
     Convert(convert::Args),
     /// Validate manifests before you apply them, and find what the operator cannot run.
     Lint(lint::Args),
-    // The five below need no Kubernetes.
+    // The six below need no Kubernetes.
     Verify(holdfast_standalone::cli::Verify),
     Replace(holdfast_standalone::cli::Replace),
     Status(holdfast_standalone::cli::Status),
     MayStop(holdfast_standalone::cli::MayStop),
     MissingBlocks(holdfast_standalone::cli::MissingBlocks),
+    #[command(name = holdfast_crds::operations::off_site::COMMAND)]
+    Copy(crate::commands::copy::Args),
     /// Refuse a disk on which Garage would harm the site. Runs as an init container.
     #[command(hide = true)]
     CheckDisks(check_disks::Args),

@@ -2,3 +2,4 @@
 
 pub mod disks;
 pub mod proxy;
+pub mod restore_target;

@@ -32,6 +32,7 @@ fn main() -> ExitCode {
         cli::Command::Status(args) => holdfast_standalone::status(&args),
         cli::Command::MayStop(args) => holdfast_standalone::may_stop(&args, &Timings::default()),
         cli::Command::MissingBlocks(args) => holdfast_standalone::missing_blocks(&args),
+        cli::Command::Copy(args) => commands::copy::main(&args),
         cli::Command::CheckDisks(args) => commands::check_disks::main(&args),
         cli::Command::DiskTask(args) => commands::disk_task::main(&args),
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),

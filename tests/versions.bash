@@ -22,4 +22,5 @@ conda_etcd=3.4.16
 conda_helm=4.2.0
 conda_garage=2.2.0
 conda_go=1.27
-conda_rclone=1.73.3 # of the image in examples/off-site-copy.yaml
+conda_rclone=1.73.3 # of the default image of an off-site copy
+conda_restic=0.18.1

@@ -31,6 +31,7 @@
 //!          which gateway gets clients, a role or a new Pod        gateways     `GatewaysReady`
 //!          which site has the turn, and which node is dialed      federation   `FederationReady`
 //!          which step of a disk replacement comes next            replace_disk `DiskReplaced`
+//!          which Job copies or restores the buckets               off_site     `CopiedOffSite`
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
 //!            |

@@ -3,6 +3,7 @@
 pub(crate) mod check_disks;
 pub(crate) mod choose_engine;
 pub(crate) mod convert;
+pub(crate) mod copy;
 pub(crate) mod crds;
 pub(crate) mod disk_task;
 pub(crate) mod lint;

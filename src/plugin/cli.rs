@@ -144,6 +144,18 @@ pub(crate) enum Command {
   # Stop after the member whose turn it is
   kubectl holdfast rebuild -n objects site-a --pause")]
     Rebuild(crate::operations::rebuild::Arguments),
+    /// Copy the buckets to another place, list what the copy has, and restore it
+    ///
+    /// Needs spec.offSiteCopy. Each subcommand runs as a Job in the site's namespace.
+    ///
+    /// Exit codes: 0 success; 1 the Job has failed; 3 an administrator must act; 5 nothing to accept.
+    #[command(
+        subcommand,
+        after_help = "Examples:
+  kubectl holdfast copy runs -n objects site-a
+  kubectl holdfast copy restore -n objects site-a --bucket documents"
+    )]
+    Copy(crate::operations::copy::Command),
     /// Wait for an outcome and show progress
     ///
     /// Exit codes: 0 reached; 3 an administrator must act; 4 timeout; 5 the outcome was not requested.

@@ -8,7 +8,7 @@ use crate::cli::Cli;
 
 /// Every command, under its heading.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Everyday commands", &["status", "verify", "replace-disk", "wait", "cancel"]),
+    ("Everyday commands", &["status", "verify", "replace-disk", "copy", "wait", "cancel"]),
     ("Find a fault", &["explain", "logs", "missing-blocks", "garage", "report"]),
     ("Change a site", &["restart", "rebuild", "remove", "raise-factor", "withdraw"]),
     (

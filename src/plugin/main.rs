@@ -1,6 +1,6 @@
 //! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
 //! annotations, which the webhook validates like any other change. Only `replace-disk`, `rebuild`, `replace-claims` and
-//! `restore-snapshot` change other objects.
+//! `restore-snapshot` change other objects, and `copy` creates Jobs.
 
 #[cfg(test)]
 mod advice_tests;
@@ -193,6 +193,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let (request, cluster) = (of.request()?, of.site(&api).await?);
             Box::pin(withdraw::run(&api, &cluster, request, Mode::of(dry_run, false))).await
         }
+        Command::Copy(command) => Box::pin(operations::copy::run(&api, &command)).await,
         Command::Cancel(arguments) => Box::pin(cancel::run(&api, &arguments)).await,
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Rebuild(arguments) => Box::pin(rebuild::run(&api, &arguments)).await,

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use holdfast_crds::reports::conditions::{
-    ConditionType, ContentReason, FullyReplicatedReason, PoolsReason, RebuildReason, RemovalReason,
+    ConditionType, ContentReason, CopyReason, FullyReplicatedReason, PoolsReason, RebuildReason,
+    RemovalReason,
 };
 use holdfast_crds::reports::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
@@ -14,9 +15,9 @@ use holdfast_tests::chart::{EVERYTHING, SKIP_MISSING_TOOLS, built, of_kind, temp
 use holdfast_tests::markdown::anchors;
 use serde_json::Value;
 
-/// The files with the cases of the chart's rules, of [`standalone_rules`] and of [`copy_rules`].
-const CASES: [&[&str]; 3] =
-    [&["alerts.yaml", "dates.yaml", "storage.yaml"], &["standalone.yaml"], &["off-site-copy.yaml"]];
+/// The files with the cases of the chart's rules and of [`standalone_rules`].
+const CASES: [&[&str]; 2] =
+    [&["alerts.yaml", "dates.yaml", "storage.yaml", "off-site-copy.yaml"], &["standalone.yaml"]];
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(workspace().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -24,11 +25,6 @@ fn read(path: &str) -> String {
 
 fn standalone_rules() -> Value {
     serde_norway::from_str(&read("examples/prometheus/standalone-rules.yaml")).unwrap()
-}
-
-fn copy_rules() -> Value {
-    serde_norway::from_str::<Value>(&read("examples/prometheus/off-site-copy-rules.yaml")).unwrap()["spec"]
-        .take()
 }
 
 /// The rules as the Prometheus Operator extracts them from the PrometheusRule.
@@ -61,7 +57,7 @@ fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
 fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     let Some(rules) = rules() else { return };
     let Some(tool) = built(assets::prometheus("promtool")).unwrap() else { return };
-    for (rules, files) in [rules, standalone_rules(), copy_rules()].iter().zip(CASES) {
+    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
         let folder = tempfile::tempdir().unwrap();
         let rules = serde_norway::to_string(rules).unwrap();
         let ahead = rules.replace("time()", "(time() + 1772323200)");
@@ -103,7 +99,7 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
 #[test]
 fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     let Some(rules) = rules() else { return };
-    for (rules, files) in [rules, standalone_rules(), copy_rules()].iter().zip(CASES) {
+    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
         let mut covered: BTreeMap<String, [bool; 2]> = BTreeMap::new();
         for file in files {
             let cases: Value = serde_norway::from_str(&read(&format!("tests/prometheus/{file}"))).unwrap();
@@ -125,7 +121,7 @@ fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
 fn every_alert_is_in_the_manual_and_links_to_a_section_that_exists() {
     let Some(rules) = rules() else { return };
     let listed = read("docs/src/metrics.md");
-    for rule in [alerts(&rules), alerts(&standalone_rules()), alerts(&copy_rules())].concat() {
+    for rule in [alerts(&rules), alerts(&standalone_rules())].concat() {
         let alert = rule["alert"].as_str().unwrap();
         assert!(listed.contains(&format!("`{alert}`")), "metrics.md lacks {alert}");
         let link = rule["annotations"]["runbook"].as_str().unwrap_or_default();
@@ -209,6 +205,7 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
             FullyReplicatedReason::ALL.iter().any(|r| r.as_str() == w)
                 || PoolsReason::ALL.iter().any(|r| r.as_str() == w)
                 || ContentReason::ALL.iter().any(|r| r.as_str() == w)
+                || CopyReason::ALL.iter().any(|r| r.as_str() == w)
                 || RebuildReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
                 || holdfast_crds::reports::conditions::FactorReason::ALL.iter().any(|r| r.as_str() == w)

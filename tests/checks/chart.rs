@@ -319,7 +319,7 @@ fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_
             .flat_map(|d| d["rules"].as_array().unwrap())
             // Read occasionally, and never watched.
             .filter(|rule| {
-                ["events", "persistentvolumes", "storageclasses"]
+                ["events", "jobs", "persistentvolumes", "storageclasses"]
                     .iter()
                     .all(|it| rule["resources"] != json!([it]))
             })

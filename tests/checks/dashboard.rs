@@ -21,6 +21,7 @@ const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
     ("garage_holdfast_member_disk_failed", "there only while a volume has failed"),
     ("garage_holdfast_gateways", "there only for a site with gateways"),
+    ("garage_holdfast_off_site_copy_timestamp_seconds", "there only with spec.offSiteCopy"),
     ("garage_holdfast_federation_turn_timestamp_seconds", "there only while a site has the turn"),
     ("garage_holdfast_federation_essential_site", "there only while a site has half of all roles"),
     ("garage_holdfast_member_snapshots_failing", "there only where the operator runs the members"),

@@ -13,7 +13,6 @@ mod image;
 mod install;
 mod leftovers;
 mod logs;
-mod off_site_copy;
 mod report;
 mod schedule;
 mod startup;

@@ -6,4 +6,5 @@ kubernetes=${HOLDFAST_KUBERNETES:-$oldest_supported_kubernetes}
 assets="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
 conda=$assets/conda-cluster-$kubernetes
 rclone=$assets/conda-rclone-$conda_rclone
+restic=$assets/conda-restic-$conda_restic
 runtime=$assets/container-runtime

@@ -621,7 +621,7 @@ async fn the_member_of_a_dead_node_is_replaced_with_the_single_commands(bed: Arc
 
 async fn the_site_is_copied_to_another_one_and_restored_from_there(bed: Arc<Bed>) -> TestResult {
     let scenario = scenario().await?;
-    policies::set_quota(&bed, &scenario.admin.site.namespace, &json!({"pods": "4", "limits.memory": "5Gi"}))
+    policies::set_quota(&bed, &scenario.admin.site.namespace, &json!({"pods": "5", "limits.memory": "7Gi"}))
         .await?;
     // No Job ends beside the injected container.
     let no_job = json!({"matchExpressions": [{"key": "job-name", "operator": "DoesNotExist"}]});

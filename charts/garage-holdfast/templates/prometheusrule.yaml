@@ -515,6 +515,55 @@ spec:
               garage-holdfast has stopped acting on {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}: {{ `{{ $labels.reason }}` }}.
             description: >-
               Run kubectl holdfast explain {{ `{{ $labels.reason }}` }} for the next step.
+        - alert: GarageCopyFailed
+          expr: >-
+            max by (namespace, cluster) (garage_holdfast_condition{type="CopiedOffSite",status="False",reason!~"Old|RehearsalOld"}) == 1
+          for: 15m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "off-site-copies.md#when-a-run-fails") | nindent 12 }}
+            summary: >-
+              An off-site copy, rehearsal or restore of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has failed or cannot run.
+            description: >-
+              The CopiedOffSite condition names the cause and the next step.
+        - alert: GarageCopyOld
+          expr: >-
+            max by (namespace, cluster) (garage_holdfast_condition{type="CopiedOffSite",status="False",reason=~"Old|RehearsalOld"}) == 1
+          for: 15m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "off-site-copies.md#when-a-run-fails") | nindent 12 }}
+            summary: >-
+              The off-site copy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}, or its rehearsal, is overdue.
+            description: >-
+              The CopiedOffSite condition shows when each last succeeded, and whether the copy waits or is suspended.
+        # It looks back, so that a change of leader does not restart the 26 hours. After the setting was removed, it fires for two days.
+        - alert: GarageCopyMissing
+          expr: >-
+            max by (namespace, cluster) (max_over_time(garage_holdfast_off_site_copy_timestamp_seconds[26h])) == 0
+            and max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[1h] offset 26h))
+            or max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[2d]))
+            unless max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[1h]))
+          for: 5m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            {{- include "holdfast.runbook" (list $ "off-site-copies.md#when-a-run-fails") | nindent 12 }}
+            summary: >-
+              No off-site copy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is known.
+            description: >-
+              None has succeeded for 26 hours since it was set up, or the site no longer reports one. Check spec.offSiteCopy and the CopiedOffSite condition.
         {{- if gt (int .notVerifiedDays) 0 }}
         - alert: GarageNotVerified
           expr: >-

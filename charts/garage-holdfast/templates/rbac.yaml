@@ -165,10 +165,17 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [servicemonitors]
     verbs: [get, create, update, delete]
-  # Before the RPC secret is changed, every key must be recoverable without it.
+  # spec.offSiteCopy. Read only for a site that has one.
+  - apiGroups: [batch]
+    resources: [cronjobs]
+    verbs: [get, create, update, delete]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list, create, delete]
+  # The keys of an off-site copy. list: also before the RPC secret is changed, because every key must be recoverable without it.
   - apiGroups: [garage.rajsingh.info]
     resources: [garagekeys]
-    verbs: [list]
+    verbs: [get, list, create, update, delete]
   {{- end }}
   {{- if include "holdfast.buckets" . }}
   # patch: the finalizer, and annotations.

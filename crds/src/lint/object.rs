@@ -129,7 +129,7 @@ fn other_kind(subject: &mut Subject<'_>, at: Position) {
         subject.error(at, "unknown kind", message);
     } else {
         let message = format!(
-            "the operator does not run the kind {}, so its work, such as a backup, stops without notice; use another tool \
+            "the operator does not run the kind {}, so its work, such as a backup, stops without notice; use spec.offSiteCopy of the GarageCluster, or another tool \
              for it, and remove the object",
             Quoted(kind)
         );

@@ -117,6 +117,8 @@ pub mod annotation {
             REQUEST_TURN = "request-turn";
             /// The codes of sites that are gone.
             SKIP_SITE = "skip-site";
+            /// The code of a refused off-site copy.
+            ACCEPT_COPY = "accept-copy";
             /// The identities of storage nodes that no site of the federation runs.
             UNMANAGED_NODES = "unmanaged-nodes";
             /// The identities of a site whose disks are lost.
@@ -194,6 +196,14 @@ pub mod annotation {
     pub mod workload {
 
         keys! {
+            /// On the Pod of an off-site copy: whether it may work.
+            COPY_PERMIT = "copy-permit";
+            /// On its Job and its CronJob: a digest of the Pod's settings.
+            COPY_SETTINGS = "copy-settings";
+            /// On its CronJob: the generation of the GarageCluster that it was made from.
+            COPY_GENERATION = "copy-generation";
+            /// On its Job: `true` lets it run although metadata may be lost.
+            COPY_UNVERIFIED = "copy-unverified";
             /// The key of the activation label that the DaemonSet selects.
             ACTIVATION_LABEL = "node-local-pool-activation-label";
             /// Its current token (not recomputed from the uid).
@@ -284,6 +294,10 @@ pub mod label {
         CAUGHT_UP = "caught-up";
         /// On the Pod that stands in for a member of a pool in a drain: the GarageCluster's name.
         DRAIN_GUARD = "drain-guard";
+        /// On the objects of an off-site copy: the GarageCluster's name.
+        OFF_SITE_COPY = "off-site-copy";
+        /// On a Job of an off-site copy: what it does.
+        COPY_TASK = "copy-task";
         /// `"true"` on a PersistentVolume that was kept when its claim was replaced.
         KEPT_VOLUME = "kept-volume";
         /// On a GarageCluster, GarageBucket or GarageKey, with any value but `"false"`: the chart's policy refuses its deletion.

@@ -4,6 +4,7 @@ pub mod content;
 pub mod factor;
 pub mod federation;
 pub mod gateways;
+pub mod off_site;
 pub mod operation;
 pub mod rebuild;
 pub mod remedies;

@@ -134,6 +134,10 @@ pub struct GarageClusterStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::object")]
     pub kept_volumes: BTreeMap<String, KeptRecord>,
+    /// The last off-site copy, rehearsal and restore. Set only with `spec.offSiteCopy`.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
+    #[schemars(schema_with = "schema::object")]
+    pub off_site_copy: Option<Box<crate::operations::off_site::OffSiteCopy>>,
     /// The current or last change of the RPC secret.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "or_absent")]
     pub rpc_secret_change: Option<RpcSecretChange>,

@@ -211,6 +211,36 @@ reasons! {
         GatewaysReady,
         /// No volume of a running member has failed.
         DisksHealthy,
+        /// The off-site copy is current, and its last rehearsal has passed.
+        CopiedOffSite,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::CopiedOffSite`].
+    CopyReason {
+        /// True.
+        Current,
+        /// Unknown: no run has had a result yet.
+        FirstCopy,
+        /// Unknown: a restore is running.
+        Restoring,
+        /// False: the last run needs a decision.
+        Refused,
+        /// False: the site lacks the content of the copy.
+        Restorable,
+        /// False: the last run has failed.
+        Failed,
+        /// False: a scheduled run is overdue.
+        Old,
+        /// False: a Job cannot be created or cannot start.
+        NotRun,
+        /// False: the last rehearsal has failed.
+        RehearsalFailed,
+        /// False: no rehearsal has passed for 35 days.
+        RehearsalOld,
+        /// False: the last restore has failed.
+        RestoreFailed,
     }
 }
 

@@ -139,6 +139,9 @@ pub(crate) struct GarageClusterSpec {
     /// The container that tests the volumes of each storage member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_watch: Option<super::spec::DiskWatch>,
+    /// A scheduled copy of every bucket to another place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub off_site_copy: Option<Box<super::spec::OffSiteCopySpec>>,
 }
 
 /// `spec.storage`: volumes of the flat tier.

@@ -87,6 +87,7 @@ struct ClusterSpec<'a> {
     replication: Option<Replication<'a>>,
     #[serde(borrow)]
     layout_management: Option<LayoutManagement<'a>>,
+    off_site_copy: Option<super::view::CopySchedule>,
     workers: Option<Workers>,
     #[serde(borrow)]
     image: Option<Text<'a>>,
@@ -358,6 +359,7 @@ impl<'a> ClusterView<'a> {
             coordinated: status.federation.is_some_and(|it| it.coordinated),
             follower: layout.site_role.is_some_and(|r| r.0 == "Follower"),
             verification: layout.redundancy_verification,
+            copy_schedule: spec.off_site_copy,
             factor: replication.factor.unwrap_or(3),
             consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
             engine: spec

@@ -247,6 +247,8 @@ pub struct ClusterView<'a> {
     pub follower: bool,
     /// `spec.layoutManagement.redundancyVerification`.
     pub verification: Option<RedundancyVerification>,
+    /// Of `spec.offSiteCopy`.
+    pub copy_schedule: Option<CopySchedule>,
     /// `spec.replication.factor`; absent means 3.
     pub factor: i64,
     /// `spec.replication.consistencyMode`; absent means `consistent`.
@@ -285,6 +287,14 @@ pub struct ClusterView<'a> {
     pub raw: Option<RawCluster<'a>>,
 }
 
+/// When off-site copies run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CopySchedule {
+    pub(super) schedule: Option<String>,
+    pub(super) time_zone: Option<String>,
+}
+
 impl ClusterView<'_> {
     /// Whether the spec asks for members on claims: a default group, or hand-written GarageNodes.
     pub(crate) const fn declares_claims(&self) -> bool {
@@ -308,6 +318,7 @@ impl Default for ClusterView<'_> {
             coordinated: false,
             follower: false,
             verification: None,
+            copy_schedule: None,
             factor: 3,
             consistency_mode: Cow::Borrowed("consistent"),
             engine: Cow::Borrowed(DatabaseEngine::default().as_str()),

@@ -38,6 +38,12 @@ pub enum Kind {
     PersistentVolume,
     /// `monitoring.coreos.com/v1`.
     ServiceMonitor,
+    /// `batch/v1`.
+    CronJob,
+    /// `batch/v1`.
+    Job,
+    /// `garage.rajsingh.info/v1beta1`.
+    GarageKey,
 }
 
 impl Kind {
@@ -45,7 +51,8 @@ impl Kind {
     pub const fn api_version(self) -> &'static str {
         match self {
             Self::GarageCluster => "garage.rajsingh.info/v1beta2",
-            Self::GarageNode => "garage.rajsingh.info/v1beta1",
+            Self::GarageNode | Self::GarageKey => "garage.rajsingh.info/v1beta1",
+            Self::CronJob | Self::Job => "batch/v1",
             Self::Node
             | Self::Pod
             | Self::ConfigMap
@@ -74,6 +81,9 @@ impl Kind {
             Self::Secret => "Secret",
             Self::Service => "Service",
             Self::ServiceMonitor => "ServiceMonitor",
+            Self::CronJob => "CronJob",
+            Self::Job => "Job",
+            Self::GarageKey => "GarageKey",
             Self::PodDisruptionBudget => "PodDisruptionBudget",
         }
     }
@@ -93,6 +103,9 @@ impl Kind {
             Self::Secret => "secrets",
             Self::Service => "services",
             Self::ServiceMonitor => "servicemonitors",
+            Self::CronJob => "cronjobs",
+            Self::Job => "jobs",
+            Self::GarageKey => "garagekeys",
             Self::PodDisruptionBudget => "poddisruptionbudgets",
         }
     }

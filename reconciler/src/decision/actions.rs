@@ -51,6 +51,7 @@ pub(crate) enum Source {
     LayoutFile,
     Ledger,
     Monitor,
+    OffSiteCopy,
 }
 
 impl Source {

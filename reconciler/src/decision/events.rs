@@ -15,7 +15,7 @@ use crate::site::report::disks;
 use crate::status::NextStatus;
 
 /// The conditions that get an Event for each new reason, and how the reason of that Event begins.
-const ANNOUNCED: [(ConditionType, &str); 7] = [
+const ANNOUNCED: [(ConditionType, &str); 8] = [
     (ConditionType::NodeLocalOutOfService, ""),
     (ConditionType::NodeLocalIdentityReplaced, ""),
     (ConditionType::MemberRemoved, ""),
@@ -23,6 +23,7 @@ const ANNOUNCED: [(ConditionType, &str); 7] = [
     (ConditionType::RpcSecretChanged, "RpcSecret"),
     (ConditionType::FederationReady, "Federation"),
     (ConditionType::DiskReplaced, "DiskReplacement"),
+    (ConditionType::CopiedOffSite, "Copy"),
 ];
 
 pub(super) fn of_new_reasons(cluster: &GarageCluster, next: &NextStatus, places: &Places) -> Vec<Action> {

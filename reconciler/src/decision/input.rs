@@ -50,6 +50,8 @@ pub(crate) struct Input<'a> {
     pub(crate) gateways: Option<GatewayInput<'a>>,
     /// `None` leaves the ServiceMonitor and its condition as they are.
     pub(crate) monitor: Option<&'a MonitorPlan>,
+    /// `None` for a site without an off-site copy.
+    pub(crate) off_site: Option<&'a Result<crate::operations::off_site::Found, String>>,
     pub(crate) disk: DiskMemory,
     pub(crate) entropy: [u8; 32],
     pub(crate) now: Timestamp,

@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::operations::operation::{Activity, Stored};
 use holdfast_crds::operations::transit::BlockTransit;
+use holdfast_crds::reports::conditions::ConditionType;
 use holdfast_crds::reports::status::Time;
 
 use self::actions::Batch;
@@ -43,7 +44,7 @@ use crate::operations::maintenance::{self, ServiceStep};
 use crate::operations::proof::ProofDecision;
 
 use crate::operations::rollout::RolloutDecision;
-use crate::operations::{conflicts, rebuild, removal, rpc_secret, transit};
+use crate::operations::{conflicts, off_site, rebuild, removal, rpc_secret, transit};
 use crate::site::resources::clients;
 use crate::site::runtime::layout_file;
 use crate::site::{self, SitePlan};
@@ -60,6 +61,8 @@ pub(crate) struct Decision {
     pub(crate) actions: Vec<Batch>,
     /// The operations that are open after that write.
     pub(crate) open: Option<Vec<Activity>>,
+    /// When the off-site copy needs the next reconcile.
+    copy_wakes_after: Option<std::time::Duration>,
 }
 
 /// The answer of each planner.
@@ -90,13 +93,23 @@ pub(crate) struct Plans {
 pub(crate) fn conclude(input: &Input<'_>, plans: Plans, disk: disk::DiskPlan) -> Decision {
     let places = Places::read(input.observation, input.memory);
     let mut status = status::render(input, &plans, Some(&disk), &places);
-    let open =
-        status.applied_to(input.cluster(), input.now).map(|it| conflicts::activities(&it, input.view()));
+    let next = status.applied_to(input.cluster(), input.now);
+    let open = next.as_ref().map(|it| conflicts::activities(it, input.view()));
+    let copy = next.as_ref().zip(input.off_site).map(|(cluster, found)| {
+        off_site::plan(cluster, found.as_ref().map_err(String::as_str), input.settings, input.time())
+    });
+    if let Some(copy) = &copy {
+        status.fields.off_site_copy = copy.record.clone().map(Box::new);
+        status.set_or_remove(ConditionType::CopiedOffSite, copy.condition.clone());
+    }
     if let Some(open) = open.as_ref().filter(|_| input.guards.still_pruned(input.now).is_none()) {
         status.fields.operation = status::operation(open);
     }
-    let actions = actions::in_order(input, &plans, &disk, events::of_plans(input, &plans, &status, &places));
-    Decision { plans, disk, status, actions, open }
+    let mut actions =
+        actions::in_order(input, &plans, &disk, events::of_plans(input, &plans, &status, &places));
+    let copy = copy.unwrap_or_default();
+    actions.push(Batch { source: actions::Source::OffSiteCopy, actions: copy.actions });
+    Decision { plans, disk, status, actions, open, copy_wakes_after: copy.wake_after }
 }
 
 /// What is left to do for a deleted GarageCluster.

@@ -61,6 +61,7 @@ impl Decision {
         let gateways = plans.gateways.as_ref().filter(|it| it.are_run);
         let others = [
             self.disk.wake_after,
+            self.copy_wakes_after,
             (!plans.image_trials.is_empty()).then_some(AFTER_ACTION),
             plans.federation.as_ref().map(|it| it.wake_after),
             gateways.map(|it| if it.step.is_calm { CALM_GATEWAYS } else { ACTIVE }),

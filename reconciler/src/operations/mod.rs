@@ -10,6 +10,7 @@ pub mod health;
 pub mod last_check;
 pub(crate) mod layout_change;
 pub mod maintenance;
+pub mod off_site;
 pub mod proof;
 pub(crate) mod proof_input;
 pub(crate) mod rebuild;

@@ -34,7 +34,8 @@ pub(crate) struct NextStatus {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 16] = [
+const RECORDS: [&str; 17] = [
+    "offSiteCopy",
     "blockTransit",
     "catchUp",
     "gateways",

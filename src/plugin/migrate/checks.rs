@@ -91,7 +91,7 @@ pub(crate) fn check(inventory: &Inventory) -> Findings {
     found.blockers.extend(inventory.unknown.iter().map(|object| {
         format!(
             "{}: this operator does not run this kind, so its work, such as a backup, would stop without notice; replace it with \
-             another tool, and delete it while garage-operator runs",
+             spec.offSiteCopy after the move or with another tool, and delete it while garage-operator runs",
             title(object)
         )
     }));

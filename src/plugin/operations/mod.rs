@@ -2,6 +2,7 @@
 
 pub(crate) mod cancel;
 pub(crate) mod content;
+pub(crate) mod copy;
 pub(crate) mod factor;
 pub(crate) mod federation;
 pub(crate) mod rebuild;

@@ -335,6 +335,37 @@ impl<'a> Overview<'a> {
         }
     }
 
+    /// When the last good off-site copy and the last rehearsal were.
+    pub(super) fn copied(&self) -> Answer {
+        let cluster = &self.site.cluster;
+        if cluster.spec.off_site_copy.is_none() {
+            return Answer {
+                word: "none",
+                urgency: Urgency::Working,
+                why: "spec.offSiteCopy is not set".to_owned(),
+            };
+        }
+        let (Some(record), Some(condition)) =
+            (cluster.off_site_copy(), self.current(ConditionType::CopiedOffSite))
+        else {
+            return unknown(UNREPORTED);
+        };
+        let ago = |at: Time| span(self.now.seconds_since(at));
+        let why = match (record.copied_at, record.rehearsed_at) {
+            (None, _) => "no copy has succeeded yet".to_owned(),
+            (Some(copied), None) => format!("copied {} ago, not rehearsed yet", ago(copied)),
+            (Some(copied), Some(rehearsed)) => {
+                format!("copied {} ago, rehearsed {} ago", ago(copied), ago(rehearsed))
+            }
+        };
+        match condition.status.as_str() {
+            _ if let Some(doubt) = self.doubt => unknown(format!("{}; last reported: {why}", doubt.why)),
+            "True" => yes(why),
+            "False" => no(why),
+            _ => Answer { urgency: Urgency::Working, ..unknown(why) },
+        }
+    }
+
     /// The open operations that are not a step of another.
     pub(super) fn operations(&self) -> impl Iterator<Item = &Activity> {
         self.report.operations.iter().filter(|it| it.parent.is_none())
@@ -357,22 +388,27 @@ impl<'a> Overview<'a> {
     /// One line for each open operation.
     pub(super) fn running(&self) -> impl Iterator<Item = String> {
         let moving = self.moving_in().map(|(moved, all)| format!("moving in: {moved} of {all} members"));
-        moving.into_iter().chain(self.operations().map(|it| {
-            if self.doubt.is_some() {
-                return format!("unknown; last reported: {}", it.what);
-            }
-            // Any other message is among the concerns, and that of a proof is in the answer above.
-            let progress = self.condition_of(it).filter(|own| {
-                it.kind != Kind::Proof && matches!(own.weight, Some(Urgency::Good | Urgency::Working))
-            });
-            let age =
-                it.progress_at.map(|at| format!(" (last progress {} ago)", span(self.now.seconds_since(at))));
-            format!(
-                "{}: {}{}",
-                it.kind.word(),
-                progress.map_or(it.what.as_str(), |own| self.progress(own)),
-                age.unwrap_or_default()
-            )
-        }))
+        let task =
+            self.site.cluster.off_site_copy().and_then(|it| it.running).filter(|_| self.doubt.is_none());
+        moving.into_iter().chain(task.map(|it| format!("off-site copy: a {}", it.word()))).chain(
+            self.operations().map(|it| {
+                if self.doubt.is_some() {
+                    return format!("unknown; last reported: {}", it.what);
+                }
+                // Any other message is among the concerns, and that of a proof is in the answer above.
+                let progress = self.condition_of(it).filter(|own| {
+                    it.kind != Kind::Proof && matches!(own.weight, Some(Urgency::Good | Urgency::Working))
+                });
+                let age = it
+                    .progress_at
+                    .map(|at| format!(" (last progress {} ago)", span(self.now.seconds_since(at))));
+                format!(
+                    "{}: {}{}",
+                    it.kind.word(),
+                    progress.map_or(it.what.as_str(), |own| self.progress(own)),
+                    age.unwrap_or_default()
+                )
+            }),
+        )
     }
 }

@@ -51,6 +51,7 @@ fn screen(facts: &Overview<'_>, style: Style) -> String {
     let sections = [
         ("Clients served:", answer(facts.served())),
         ("Data verified:", answer(facts.verified())),
+        ("Off-site copy:", answer(facts.copied())),
         ("Running:", or_none(facts.running().map(Cell::from).collect())),
         ("Needs you:", or_none(lines(Urgency::Act))),
         ("Warning:", lines(Urgency::Waiting)),
@@ -82,7 +83,7 @@ fn screen(facts: &Overview<'_>, style: Style) -> String {
 
 fn list(all: &[Overview<'_>], style: Style) -> String {
     let all: Vec<(&Overview<'_>, Vec<Concern>)> = all.iter().map(|it| (it, concerns::all(it))).collect();
-    let head = ["NAMESPACE", "NAME", "SERVED", "VERIFIED", "RUNNING", "NEEDS YOU", "WARNINGS"];
+    let head = ["NAMESPACE", "NAME", "SERVED", "VERIFIED", "COPY", "RUNNING", "NEEDS YOU", "WARNINGS"];
     let mut rows = vec![head.map(Cell::from).to_vec()];
     for (facts, concerns) in &all {
         let words = |mut words: Vec<&str>, urgency, none: &str| {
@@ -97,13 +98,14 @@ fn list(all: &[Overview<'_>], style: Style) -> String {
             )
         };
         let none = if facts.doubt.is_some() { "unknown" } else { "-" };
-        let [served, verified] =
-            [facts.served(), facts.verified()].map(|it| Cell(it.word.to_owned(), Some(it.urgency)));
+        let [served, verified, copied] = [facts.served(), facts.verified(), facts.copied()]
+            .map(|it| Cell(it.word.to_owned(), Some(it.urgency)));
         rows.push(vec![
             facts.report.namespace.as_str().into(),
             facts.report.name.as_str().into(),
             served,
             verified,
+            copied,
             words(facts.operations().map(|it| it.kind.word()).collect(), Urgency::Working, none),
             topics(Urgency::Act, none),
             topics(Urgency::Waiting, "-"),

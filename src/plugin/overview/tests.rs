@@ -123,6 +123,7 @@ fn a_replacement_fits_on_one_screen_and_says_that_clients_are_served() {
 objects/site-a  Degraded
 Clients served:  yes: 2 of 3 storage nodes are up
 Data verified:   no: a copy is unavailable; FullyReplicated/NotVerified
+Off-site copy:   none: spec.offSiteCopy is not set
 Running:         replace-disk: DiskReplaced/Replacing (last progress 5m ago)
 Needs you:       nothing
 
@@ -356,14 +357,28 @@ fn several_sites_get_a_line_each_and_the_worst_is_named() {
     let asking = set(with(replacing(), "DiskReplaced/NeedsWork"), "metadata.name", json!("site-b"));
     let sites = vec![healthy(), noticed(healthy(), Reason::NotChecked), asking];
     let expected = "\
-NAMESPACE  NAME    SERVED   VERIFIED  RUNNING       NEEDS YOU  WARNINGS
-objects    site-a  yes      yes       -             -          -
-objects    site-a  unknown  unknown   unknown       unknown    NotChecked
-objects    site-b  yes      no        replace-disk  NeedsWork  -
+NAMESPACE  NAME    SERVED   VERIFIED  COPY  RUNNING       NEEDS YOU  WARNINGS
+objects    site-a  yes      yes       none  -             -          -
+objects    site-a  unknown  unknown   none  unknown       unknown    NotChecked
+objects    site-b  yes      no        none  replace-disk  NeedsWork  -
 
 Next: kubectl holdfast status -n objects site-b
 ";
     assert_eq!(show(&sites, &[], Style::PLAIN, now()), expected);
+}
+
+#[test]
+fn the_off_site_copy_is_answered_and_its_failure_needs_an_administrator() {
+    assert!(line(&text(healthy()), "Off-site copy:").starts_with("none"));
+    let copied = |condition: &str| {
+        let site = set(healthy(), "spec.offSiteCopy", json!({"secretName": "destination"}));
+        text(with(set(site, "status.offSiteCopy", json!({"copiedAt": THEN})), condition))
+    };
+    let (current, failed) = (copied("CopiedOffSite/Current"), copied("CopiedOffSite/Failed"));
+    assert_eq!(line(&current, "Off-site copy:"), "yes: copied 5m ago, not rehearsed yet");
+    assert_eq!(line(&current, "Needs you:"), "nothing");
+    assert_eq!(line(&failed, "Off-site copy:"), "no: copied 5m ago, not rehearsed yet");
+    assert!(line(&failed, "Needs you:").starts_with("CopiedOffSite=False Failed"), "{failed}");
 }
 
 #[test]

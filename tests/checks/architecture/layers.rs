@@ -42,6 +42,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "operations::rpc_secret",
             "operations::federation",
             "operations::gateways",
+            "operations::off_site",
             "decision",
         ],
     ),

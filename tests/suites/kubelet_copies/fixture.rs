@@ -1,4 +1,4 @@
-//! An administrator who has filled in the example, runs its Jobs, and follows the manual.
+//! An administrator who has filled in the example, and uses the plugin.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,21 +7,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_tests::bed::{Bed, tools::workspace};
 use holdfast_tests::load::content;
+use holdfast_tests::site::condition;
 use serde_json::{Value, json};
 
 use super::client::Client;
 use super::sites;
 use crate::kubelet_claims::SECOND;
-use crate::steps::{Admin, Result, eventually};
+use crate::steps::{Admin, Result, WITHIN, eventually};
 
 /// The bucket that the manual names.
 pub(crate) const BUCKET: &str = "documents";
 /// The exit codes of a run.
-pub(crate) const SUCCEEDED: u8 = 0;
-pub(crate) const FAILED: u8 = 1;
-pub(crate) const REFUSED: u8 = 3;
+pub(crate) const SUCCEEDED: i32 = 0;
 
-pub(crate) type Variables<'v> = &'v [(&'v str, &'v str)];
+pub(crate) const REFUSED: i32 = 3;
+
+pub(crate) const CONDITION: &str = "CopiedOffSite";
 
 pub(crate) struct Fixture {
     pub admin: Admin,
@@ -37,18 +38,7 @@ pub(crate) struct Fixture {
 }
 
 pub(crate) fn example() -> Result<String> {
-    let example = fs::read_to_string(workspace().join("examples/off-site-copy.yaml"))?;
-    // No scheduled run may fall into the test.
-    let hour = (jiff::Zoned::now().hour() + 12) % 24;
-    assert!(example.contains("0 3 * * *"));
-    Ok(example.replace("0 3 * * *", &format!("0 {hour} * * *")))
-}
-
-/// The code block with this index after a heading of the manual.
-pub(crate) fn manual(heading: &str, index: usize) -> String {
-    let page = fs::read_to_string(workspace().join("docs/src/off-site-copies.md")).unwrap();
-    let section = page.split_once(&format!("# {heading}\n")).unwrap().1;
-    section.split("```").nth(2 * index + 1).unwrap().split_once('\n').unwrap().1.to_owned()
+    Ok(fs::read_to_string(workspace().join("examples/off-site-copy.yaml"))?)
 }
 
 /// The name of the run that wrote a log.
@@ -77,8 +67,7 @@ impl Fixture {
         let manifest = values
             .iter()
             .fold(example()?, |text, (name, value)| text.replace(&format!("CHANGE-ME-{name}"), value));
-        // The last one begins every token of a ServiceAccount.
-        let secrets = vec![remote.secret, password.clone(), "eyJhbGci".into()];
+        let secrets = vec![remote.secret, remote.id, password.clone()];
         Ok(Self {
             admin,
             client,
@@ -90,21 +79,119 @@ impl Fixture {
         })
     }
 
-    /// Follows "Set up" with a file that was saved on Windows, and returns the log of the first run.
+    /// Applies a Secret that was saved on Windows and the setting, and waits for the first copy and its rehearsal. Afterwards, only the test
+    /// starts Jobs. Returns the name of the run.
     pub(crate) async fn set_up(&mut self) -> Result<String> {
-        fs::write(self.directory.path().join("off-site-copy.yaml"), self.manifest.replace('\n', "\r\n"))?;
-        let output = self.shell(&format!("exec 2>&1\n{}", manual("Set up", 0))).await?;
-        assert!(!output.contains("Warning"), "{output}");
-        self.secrets.push(sites::secret(&self.admin, "off-site-copy-source", "secret-access-key").await?);
-        self.ends("first-copy", SUCCEEDED, "succeeded").await
+        self.admin.bed.apply(&self.manifest.replace('\n', "\r\n")).await?;
+        assert!(self.status().await?.contains("Off-site copy: none"));
+        self.turn_on().await?;
+        let record = self
+            .record("a rehearsal has ended", |it| {
+                it["rehearsal"].is_object() || it["run"]["outcome"].as_str().is_some_and(|it| it != "Done")
+            })
+            .await?;
+        assert!(record["rehearsedAt"].is_string(), "{record}");
+        self.reports("Current", "a rehearsal last passed").await?;
+        let status = self.status().await?;
+        assert!(status.contains("Off-site copy: yes: copied") && status.contains(", rehearsed "), "{status}");
+        self.secrets.push(sites::secret(&self.admin, "site-a-copy", "secret-access-key").await?);
+        self.configure(json!({"suspend": true})).await?;
+        Ok(run_of(record["run"]["message"].as_str().unwrap()).to_owned())
+    }
+
+    /// No scheduled run may fall into the test.
+    pub(crate) async fn turn_on(&self) -> Result<()> {
+        let hour = (jiff::Timestamp::now().as_second() / 3600 + 12) % 24;
+        self.configure(json!({"secretName": "off-site-copy", "schedule": format!("0 {hour} * * *")})).await
+    }
+
+    /// Merges fields into `spec.offSiteCopy`.
+    pub(crate) async fn configure(&self, fields: Value) -> Result<()> {
+        let mut patch = json!({"spec": {}});
+        patch["spec"]["offSiteCopy"] = fields;
+        self.admin
+            .bed
+            .kubectl(&[
+                "-n",
+                "objects",
+                "patch",
+                "garagecluster",
+                "site-a",
+                "--type=merge",
+                "-p",
+                &patch.to_string(),
+            ])
+            .await?;
+        Ok(())
+    }
+
+    /// The short view, with single spaces.
+    pub(crate) async fn status(&self) -> Result<String> {
+        Ok(self.admin.run("status --view short", 0).await?.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    /// Waits until `status.offSiteCopy` passes a test.
+    pub(crate) async fn record(&self, what: &str, passes: impl Fn(&Value) -> bool) -> Result<Value> {
+        let check = |object: &Value| {
+            let record = &object["status"]["offSiteCopy"];
+            if passes(record) {
+                Ok(record.clone())
+            } else {
+                Err(format!("{record} {}", condition(object, CONDITION)))
+            }
+        };
+        Ok(self.admin.site.wait(&self.admin.bed, what, WITHIN, check).await?)
+    }
+
+    /// Waits until the condition has a reason and these words.
+    pub(crate) async fn reports(&self, reason: &str, words: &str) -> Result<()> {
+        let check = |object: &Value| {
+            let found = condition(object, CONDITION);
+            self.assert_no_secret(&object["status"].to_string());
+            if found["reason"] == reason && found["message"].as_str().is_some_and(|it| it.contains(words)) {
+                Ok(())
+            } else {
+                Err(found.to_string())
+            }
+        };
+        Ok(self.admin.site.wait(&self.admin.bed, &format!("{reason} with {words:?}"), WITHIN, check).await?)
+    }
+
+    fn assert_no_secret(&self, text: &str) {
+        assert!(self.secrets.iter().all(|secret| !text.contains(secret)), "it has a secret:\n{text}");
+    }
+
+    /// Runs `kubectl holdfast copy`, asserts its exit code and a part of its output, and returns that.
+    pub(crate) async fn copy(&self, words: &[&str], code: i32, says: &str) -> Result<String> {
+        let begun = std::time::Instant::now();
+        let output = self.admin.bed.plugin(&[&["copy"], words, &["-n", "objects"]].concat()).await?;
+        let text = output.out + &output.err;
+        println!("$ kubectl holdfast copy {words:?} ({} s)\n{text}", begun.elapsed().as_secs());
+        assert!(
+            output.code == Some(code) && text.contains(says),
+            "expected {code} and {says:?}, but got {:?}",
+            output.code
+        );
+        self.assert_no_secret(&text);
+        Ok(text)
+    }
+
+    pub(crate) async fn run(&self, code: i32, says: &str) -> Result<String> {
+        self.copy(&["run"], code, says).await
+    }
+
+    /// Restores objects of [`BUCKET`].
+    pub(crate) async fn restore(&self, flags: &[&str], code: i32, says: &str) -> Result<String> {
+        self.copy(&[&["restore", "--bucket", BUCKET], flags].concat(), code, says).await
     }
 
     /// Runs commands on the administrator's machine, which has the saved `rclone.conf`.
     pub(crate) async fn shell(&self, commands: &str) -> Result<String> {
-        let secret: Value = serde_norway::from_str(self.manifest.split_once("\n---\n").unwrap().0)?;
+        let secret: Value = serde_norway::from_str(&self.manifest)?;
         let Client { endpoint, id, secret: key, .. } = &self.client;
-        let site =
-            manual("Restore", 1).replace("URL", endpoint).replace("KEY-ID", id).replace("SECRET-KEY", key);
+        let site = format!(
+            "[site]\ntype = s3\nprovider = Other\nregion = garage\nendpoint = {endpoint}\naccess_key_id = {id}\nsecret_access_key = {key}\nno_check_bucket = true\n"
+        );
         let directory = self.directory.path();
         fs::write(
             directory.join("rclone.conf"),
@@ -118,40 +205,9 @@ impl Fixture {
         self.shell(&format!("rclone --config rclone.conf {arguments}")).await
     }
 
-    /// Runs a block of a section of "Restore", after the preparation that they share.
-    pub(crate) async fn restore(
-        &self,
-        heading: &str,
-        block: usize,
-        variables: Variables<'_>,
-    ) -> Result<String> {
-        let set =
-            variables.iter().map(|(name, value)| format!("{name}='{}'\n", value.replace('\'', r"'\''")));
-        let commands =
-            set.chain([format!("bucket={BUCKET}\n"), manual("Restore", 2), manual(heading, block)]);
-        self.shell(&commands.collect::<String>()).await
-    }
-
     /// Every stored object of the copy but the lists of the runs, with the time when it was written.
     pub(crate) async fn stored(&self) -> Result<String> {
-        self.rclone("lsf -R --files-only --format pst --use-server-modtime --exclude '/runs/**' copy: >stored && sort stored").await
-    }
-
-    /// Creates a Job from the CronJob, with other settings and without retries.
-    pub(crate) async fn start(&self, name: &str, settings: Variables<'_>) -> Result<()> {
-        let job = self
-            .admin
-            .kubectl(&format!("create job {name} --from=cronjob/off-site-copy --dry-run=client -o json"))
-            .await?;
-        let mut job: Value = serde_json::from_str(&job)?;
-        job["spec"]["backoffLimit"] = 0.into();
-        let env = job["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
-        for (name, value) in settings {
-            env.retain(|it| it["name"] != *name);
-            env.push(json!({"name": name, "value": value}));
-        }
-        self.admin.bed.kubectl_with(&["-n", "objects", "create", "-f", "-"], Some(&job.to_string())).await?;
-        Ok(())
+        self.rclone("lsf -R --files-only --format pst --use-server-modtime --exclude '/runs/**' --exclude '/records/**' --exclude /origins copy: >stored && sort stored").await
     }
 
     /// Waits until a `kubectl get` prints something.
@@ -161,33 +217,6 @@ impl Fixture {
             if value.is_empty() { Err("it is empty".into()) } else { Ok(value) }
         })
         .await
-    }
-
-    /// Waits for a Job, asserts its exit code and a part of its log, deletes it, and returns the log.
-    pub(crate) async fn ends(&self, name: &str, code: u8, says: &str) -> Result<String> {
-        let (job, pods) = (format!("job/{name}"), format!("pods -l job-name={name}"));
-        let ended = self
-            .await_value(&pods, ".items[*].status.containerStatuses[0].state.terminated.exitCode")
-            .await?;
-        let log = self.admin.kubectl(&format!("logs {job}")).await?;
-        assert!(
-            ended == code.to_string() && log.contains(says),
-            "expected {code} and {says:?}, but got {ended}:\n{log}"
-        );
-        assert!(self.secrets.iter().all(|secret| !log.contains(secret)), "the log has a secret:\n{log}");
-        if code == REFUSED {
-            assert_eq!(self.await_value(&job, ".status.conditions[0].reason").await?, "PodFailurePolicy");
-        } else if code == SUCCEEDED {
-            // The alerts depend on this field.
-            self.await_value("cronjob/off-site-copy", ".status.lastSuccessfulTime").await?;
-        }
-        self.admin.kubectl(&format!("delete {job} --cascade=foreground")).await?;
-        Ok(log)
-    }
-
-    pub(crate) async fn run(&self, settings: Variables<'_>, code: u8, says: &str) -> Result<String> {
-        self.start("run", settings).await?;
-        self.ends("run", code, says).await
     }
 
     /// All versions have the same size.

@@ -1,4 +1,4 @@
-//! `examples/off-site-copy.yaml` and the commands of its manual page, between two sites on a real kubelet, under `restricted`.
+//! Off-site copies and their restores, between two sites on a real kubelet, under `restricted`.
 //!
 //! Each test continues where the one before it ended. The suite `kubelet_claims` runs [`short_form`] on its site of three members.
 
@@ -8,13 +8,15 @@ mod sites;
 
 use std::sync::Arc;
 
-use fixture::{BUCKET, FAILED, Fixture, REFUSED, SUCCEEDED, manual, run_of};
+use fixture::{BUCKET, Fixture, REFUSED, SUCCEEDED, run_of};
 use holdfast_tests::bed::kubelets::{Kubelets, Setup};
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::operator::NAMESPACE;
+use holdfast_tests::plugin::Running;
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
+use serde_json::json;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::kubelet_claims::{SECOND, install_operator};
@@ -33,15 +35,16 @@ static NODES: OnceCell<Kubelets> = OnceCell::const_new();
 static FIXTURE: Mutex<Option<Fixture>> = Mutex::const_new(None);
 
 pub(crate) fn suite() -> Suite {
-    Suite::on_real_kubelets(vec![
-        test!(Soak, a_site_is_copied_and_restored_as_the_manual_says),
+    Suite::long_on_real_kubelets(vec![
+        test!(Soak, a_site_is_copied_rehearsed_and_restored),
         test!(Soak, a_mistake_in_the_setup_is_named_and_changes_nothing),
         test!(Soak, an_emptied_or_overwritten_bucket_is_refused_twice_and_copied_once_it_is_accepted),
         test!(Soak, a_multipart_object_that_changes_at_the_same_size_is_copied_with_and_without_encryption),
         test!(Soak, a_second_run_waits_for_the_first_and_completes_it_after_it_is_stopped),
         test!(Soak, keys_that_are_no_file_paths_are_reported),
         test!(Soak, a_new_bucket_is_copied_and_a_vanished_one_is_refused),
-        test!(Soak, a_damaged_copy_fails_every_run_and_only_a_successful_run_prunes),
+        test!(Soak, a_damaged_copy_fails_the_rehearsal_and_every_run_and_only_a_successful_run_prunes),
+        test!(Soak, a_copy_of_the_last_release_is_continued_and_restored),
         test!(Soak, nothing_is_copied_after_a_loss_of_metadata_even_if_no_operator_reports_it),
         test!(Soak, a_destroyed_site_is_rebuilt_and_restored_and_its_schedule_continues_the_copy),
     ])
@@ -68,25 +71,33 @@ pub(crate) async fn short_form(bed: Arc<Bed>) -> TestResult {
     it.delete(AWKWARD).await?;
     it.put("a", 2).await?;
     it.put("later", 1).await?;
-    let second = it.run(&[], SUCCEEDED, "documents: 1 new, 2 deleted or overwritten").await?;
+    let second = it.run(SUCCEEDED, "documents: 1 new, 2 deleted or overwritten").await?;
 
     empty_the_source(&it).await?;
-    it.run(&[], REFUSED, "10 of 10 keys would be deleted or overwritten").await?;
-    it.shell(&manual("Restore", 0)).await?;
-    it.restore("A whole site", 0, &[]).await?;
+    it.run(REFUSED, "10 of 10 keys would be deleted or overwritten").await?;
+    it.reports("Refused", "accept-copy").await?;
+    let status = it.status().await?;
+    assert!(
+        status.contains("Off-site copy: no:") && status.contains("Needs you: CopiedOffSite=False"),
+        "{status}"
+    );
+    it.copy(&["restore", "--all"], SUCCEEDED, "documents: 10 objects restored").await?;
     it.expect(BUCKET, &it.objects).await?;
-
-    it.restore("An earlier state", 0, &[("run", run_of(&first)), ("target", "earlier")]).await?;
+    it.restore(&["--run", &first, "--to", "earlier", "--yes"], SUCCEEDED, "10 objects restored").await?;
     it.expect("earlier", &original).await?;
 
-    let from = format!("kept/{}", run_of(&second));
-    for key in [AWKWARD, "a"] {
-        let versions = it.restore("One object", 0, &[("key", key)]).await?;
-        assert!(versions.contains(&format!("{from}/{BUCKET}/{key}\n")), "{versions}");
-        it.restore("One object", 1, &[("key", key), ("from", &from)]).await?;
-    }
+    it.copy(&["versions", "--bucket", BUCKET, "--key", AWKWARD], SUCCEEDED, run_of(&second)).await?;
+    it.restore(&["--key", AWKWARD, "--yes"], SUCCEEDED, "1 to add").await?;
+    let older = ["--key", "a", "--version", run_of(&second), "--yes"];
+    it.restore(&older[..4], REFUSED, "add --yes").await?;
+    it.restore(&older, SUCCEEDED, "1 to overwrite").await?;
     it.objects.extend(original);
     it.expect(BUCKET, &it.objects).await?;
+    eventually("no key of a restore is left", async || {
+        let keys = it.admin.kubectl("get garagekeys -o name").await?;
+        if keys.contains("restore") { Err(keys.into()) } else { Ok(()) }
+    })
+    .await?;
     hand_on(it).await
 }
 
@@ -97,7 +108,7 @@ async fn empty_the_source(it: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn a_site_is_copied_and_restored_as_the_manual_says(bed: Arc<Bed>) -> TestResult {
+async fn a_site_is_copied_rehearsed_and_restored(bed: Arc<Bed>) -> TestResult {
     let (names, disks) =
         (["kn-1", "kn-2"].map(str::to_owned), [FIRST, SECOND, THIRD].map(claims::disks).concat());
     let setup = Setup { domain: "cluster.local", has_busybox: false, has_rclone: true };
@@ -115,96 +126,121 @@ async fn a_mistake_in_the_setup_is_named_and_changes_nothing(bed: Arc<Bed>) -> T
     let everything = "lsf -R --files-only --format pst --use-server-modtime destination:copies";
     let before = it.rclone(everything).await?;
     let other_password = it.rclone("obscure another").await?;
-    for (manifest, code, says) in [
-        (fixture::example()?, REFUSED, "placeholder: endpoint region"),
-        (
-            it.manifest.replace(&it.password, other_password.trim()),
-            FAILED,
-            "The password of a copy cannot change",
-        ),
-        (it.manifest.replace("type = crypt", "type = alias"), REFUSED, "but no readable copy"),
-        (it.manifest.replace("password = ", "password "), REFUSED, "A line is not"),
-        (
-            it.manifest.replace("destination:copies", "copies"),
-            REFUSED,
-            "'copies/site-a', which is not a destination",
-        ),
-        (it.manifest.replace("destination:copies", "destination:copis"), FAILED, "cannot be written"),
+    for (manifest, says) in [
+        (fixture::example()?, "placeholder: access_key_id"),
+        (it.manifest.replace(&it.password, other_password.trim()), "cannot be decrypted"),
+        (it.manifest.replace("type = crypt", "type = alias"), "but no readable copy"),
+        (it.manifest.replace("password = ", "password "), "A line of rclone.conf"),
+        (it.manifest.replace("destination:copies", "copies"), "which is not a destination"),
     ] {
         bed.apply(&manifest).await?;
-        it.run(&[], code, says).await?;
+        it.run(REFUSED, says).await?;
+    }
+    it.reports("Refused", "which is not a destination").await?;
+    // Without Kubernetes, a failure is not retried.
+    for (from, to, site, says) in [
+        (":3900", ":3999", "objects/site-a", "The destination cannot be read"),
+        ("destination:copies", "destination:copis", "objects/site-a", "cannot be written"),
+        ("crypt", "crypt", "objects/site-c", "belongs to the site objects/site-a"),
+    ] {
+        let line = format!(
+            "sed '0,/{from}/s//{to}/' rclone.conf >other.conf; ! garage-holdfast copy run --config other.conf --site {site} 2>&1"
+        );
+        let output = it.shell(&line).await?;
+        assert!(output.contains(says) && output.lines().count() == 1, "{output}");
     }
     bed.apply(&it.manifest).await?;
-    it.run(&[("KEEP_DAYS", "30d")], REFUSED, "KEEP_DAYS is '30d'").await?;
-    it.run(&[("SITE", "site-c")], FAILED, "objects/site-c cannot be read").await?;
-    it.run(&[("OPERATOR_LEASE", "other")], FAILED, "garage-holdfast/other cannot be read").await?;
-    it.run(&[("SITE", "site-c"), ("CHECK_SITE", "false")], REFUSED, "belongs to objects/site-a").await?;
+    let error = it.configure(json!({"schedule": "nightly"})).await.unwrap_err();
+    assert!(error.to_string().contains("spec.offSiteCopy.schedule"), "{error}");
+    it.configure(json!({"secretName": "typo"})).await?;
+    it.run(REFUSED, "does not exist").await?;
+    it.configure(json!({"secretName": "off-site-copy", "image": "gone:1"})).await?;
+    it.run(REFUSED, "cannot pull the image").await?;
+    it.reports("NotRun", "gone:1").await?;
     assert_eq!(it.rclone(everything).await?, before);
 
     // Even this log has no secret.
-    let log = it.run(&[("RCLONE_VERBOSE", "2")], SUCCEEDED, "DEBUG").await?;
-    for (run, says) in [("20200101T000000Z", "has no keys"), (run_of(&log), "is not empty")] {
-        let error =
-            it.restore("An earlier state", 0, &[("run", run), ("target", "earlier")]).await.unwrap_err();
-        assert!(error.to_string().contains(says), "{error}");
-    }
-    let error = it.restore("One object", 1, &[("key", "absent"), ("from", "current")]).await.unwrap_err();
-    assert!(error.to_string().contains("nothing to transfer"), "{error}");
+    it.configure(json!({"image": null, "env": [{"name": "RCLONE_VERBOSE", "value": "2"}]})).await?;
+    eventually("the Job without an image is gone", async || {
+        let pods = it.admin.kubectl("get pods -o jsonpath={..image}").await?;
+        if pods.contains("gone:1") { Err(pods.into()) } else { Ok(()) }
+    })
+    .await?;
+    it.run(SUCCEEDED, "rclone: ").await?;
+    it.configure(json!({"env": null})).await?;
+    it.restore(&["--run", "20200101T000000Z"], REFUSED, "has no run").await?;
+    it.restore(&["--key", "absent"], REFUSED, "no version of").await?;
     hand_on(it).await
 }
 
 async fn an_emptied_or_overwritten_bucket_is_refused_twice_and_copied_once_it_is_accepted(
-    _: Arc<Bed>,
+    bed: Arc<Bed>,
 ) -> TestResult {
     let mut it = resume().await?;
-    let last_good = it.run(&[], SUCCEEDED, "documents: 0 new, 0 deleted").await?;
+    let last_good = it.run(SUCCEEDED, "documents: 0 new, 0 deleted").await?;
     let (before, original) = (it.stored().await?, it.objects.clone());
-    let refuse_twice = [[("ACCEPT", "")], [("ACCEPT", "earlier")]];
     empty_the_source(&it).await?;
-    for settings in refuse_twice {
-        it.run(&settings, REFUSED, "11 of 11 keys").await?;
+    for _ in 0..2 {
+        it.run(REFUSED, "11 of 11 keys").await?;
     }
     for key in original.keys() {
         it.put(key, 3).await?;
     }
-    for settings in refuse_twice {
-        it.run(&settings, REFUSED, "11 of 11 keys").await?;
+    for _ in 0..2 {
+        it.run(REFUSED, "11 of 11 keys").await?;
     }
     assert_eq!(it.stored().await?, before);
-    it.restore("One bucket", 0, &[]).await?;
+    let answered = bed.plugin_on_a_terminal("copy restore -n objects --bucket documents", "y").await?;
+    assert!(answered.code == Some(0) && answered.out.contains("overwrites 11 objects"), "{answered:?}");
     it.expect(BUCKET, &original).await?;
 
     for key in original.keys() {
         it.put(key, 3).await?;
     }
-    it.shell(&manual("When a run fails", 0)).await?;
-    it.ends("accepted-copy", SUCCEEDED, "11 deleted or overwritten").await?;
+    let log = it.run(REFUSED, "11 of 11 keys").await?;
+    let record = it
+        .record("that run is recorded", |record| {
+            record["run"]["job"].as_str().is_some_and(|job| log.contains(job))
+        })
+        .await?;
+    it.admin.apply_annotation("accept-copy", record["code"].as_str()).await?;
+    it.configure(json!({"suspend": false})).await?;
+    it.record("the accepted run has ended", |record| record["run"]["outcome"] == "Done").await?;
+    it.configure(json!({"suspend": true, "buckets": {"earlier": {"maxChangePercent": 100}}})).await?;
     for key in &KEYS[..3] {
         it.put(key, 4).await?;
     }
-    it.run(&[("MAX_PERCENT_BY_BUCKET", "earlier=100")], REFUSED, "3 of 11 keys").await?;
-    it.run(&[("MAX_PERCENT_BY_BUCKET", "documents=30 earlier=0")], SUCCEEDED, "3 deleted or overwritten")
-        .await?;
+    it.run(REFUSED, "3 of 11 keys").await?;
+    it.configure(json!({"buckets": {BUCKET: {"maxChangePercent": 30}}})).await?;
+    it.run(SUCCEEDED, "3 deleted or overwritten").await?;
 
     // Two earlier and two later runs have now kept a version of `a`.
     sites::add_buckets(&it.admin, &["last-good"]).await?;
-    it.restore("An earlier state", 0, &[("run", run_of(&last_good)), ("target", "last-good")]).await?;
+    it.copy(&["runs"], SUCCEEDED, run_of(&last_good)).await?;
+    it.restore(&["--run", run_of(&last_good), "--to", "last-good", "--yes"], SUCCEEDED, "11 to add").await?;
     it.expect("last-good", &original).await?;
     hand_on(it).await
+}
+
+/// The example without encryption, for another directory.
+fn plain(it: &Fixture, directory: &str) -> String {
+    let plain = it
+        .manifest
+        .replace("type = crypt", "type = alias")
+        .replace("copies/site-a", &format!("copies/{directory}"));
+    plain.replace(&format!("password = {}", it.password), "")
 }
 
 async fn a_multipart_object_that_changes_at_the_same_size_is_copied_with_and_without_encryption(
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut it = resume().await?;
-    let plain = it.manifest.replace("type = crypt", "type = alias").replace("copies/site-a", "copies/plain");
-    let plain = plain.replace(&format!("password = {}", it.password), "");
-    for (manifest, directory) in [(plain, "plain"), (it.manifest.clone(), "site-a")] {
+    for (manifest, directory) in [(plain(&it, "plain"), "plain"), (it.manifest.clone(), "site-a")] {
         bed.apply(&manifest).await?;
         it.manifest = manifest;
         for version in [1, 2] {
             it.put_in_parts("large", version).await?;
-            it.run(&[], SUCCEEDED, "succeeded").await?;
+            it.run(SUCCEEDED, "has copied").await?;
             assert!(it.copy_of("large").await? == it.objects["large"], "version {version} in {directory}");
         }
         let names = it.rclone(&format!("lsf -R destination:copies/{directory}")).await?;
@@ -214,23 +250,31 @@ async fn a_multipart_object_that_changes_at_the_same_size_is_copied_with_and_wit
     hand_on(it).await
 }
 
-async fn a_second_run_waits_for_the_first_and_completes_it_after_it_is_stopped(_: Arc<Bed>) -> TestResult {
+async fn a_second_run_waits_for_the_first_and_completes_it_after_it_is_stopped(bed: Arc<Bed>) -> TestResult {
     let mut it = resume().await?;
     let old = it.objects["large"].clone();
     it.put_in_parts("large", 3).await?;
     it.put("small", 1).await?;
     // At this rate, the large object takes longer than a test may.
-    it.start("slow", &[("RCLONE_BWLIMIT_FILE", "1k")]).await?;
+    it.configure(json!({"env": [{"name": "RCLONE_BWLIMIT_FILE", "value": "4k"}]})).await?;
+    let slow = Running::start(&bed, &["copy", "run", "-n", "objects"])?;
     eventually("the small object is copied", async || {
         if it.copy_of("small").await? == it.objects["small"] { Ok(()) } else { Err("it is not".into()) }
     })
     .await?;
-    it.start("second", &[]).await?;
-    let pending = it.await_value("pods -l job-name=second", ".items[*].status.conditions[*].message").await?;
-    assert!(pending.contains("anti-affinity"), "{pending}");
+    drop(slow);
+    let first = it
+        .await_value(
+            "pods -l garage.rajsingh.info/off-site-copy --field-selector status.phase=Running",
+            ".items[*].metadata.labels.job-name",
+        )
+        .await?;
+    it.configure(json!({"env": null})).await?;
+    let mut second = Running::start(&bed, &["copy", "run", "-n", "objects", "--unverified"])?;
+    second.prints("Waiting, because Pod").await?;
     assert!(it.copy_of("large").await? == old, "an unfinished run has left a gap");
-    it.admin.kubectl("delete job slow").await?;
-    it.ends("second", SUCCEEDED, "documents: 0 new, 1 deleted or overwritten").await?;
+    it.admin.kubectl(&format!("delete job {first}")).await?;
+    assert!(second.ends(SUCCEEDED).await?.contains("documents: 0 new, 1 deleted or overwritten"));
     assert!(it.copy_of("large").await? == it.objects["large"]);
     hand_on(it).await
 }
@@ -247,8 +291,9 @@ async fn keys_that_are_no_file_paths_are_reported(_: Arc<Bed>) -> TestResult {
         it.rclone(&format!("{call}/copyfile srcFs=. srcRemote=commands dstFs={raw} dstRemote={key}")).await?;
     }
     it.client.put("documents/marker/", "".into()).await?;
-    it.run(&[], REFUSED, "cannot copy 4 of its keys").await?;
-    let log = it.run(&[("MAX_SKIPPED", "4")], SUCCEEDED, "skipped directory marker: marker/").await?;
+    it.run(REFUSED, "cannot copy 4 of its keys").await?;
+    it.configure(json!({"maxSkippedKeys": 4})).await?;
+    let log = it.run(SUCCEEDED, "skipped directory marker: marker/").await?;
     for key in [slashes, dots].concat() {
         assert!(log.contains(&format!("skipped: {}\n", key.replace('.', "．"))), "{key}: {log}");
     }
@@ -269,21 +314,33 @@ async fn a_new_bucket_is_copied_and_a_vanished_one_is_refused(_: Arc<Bed>) -> Te
     for number in 0..1100 {
         it.client.put(&format!("added/{number}"), "text".into()).await?;
     }
-    it.run(&[("SKIP_BUCKETS", "other added")], SUCCEEDED, "added: not copied").await?;
-    it.run(&[], SUCCEEDED, "added: 1100 new").await?;
+    it.configure(json!({"buckets": {"added": {"skip": true}}})).await?;
+    it.run(SUCCEEDED, "added: not copied").await?;
+    it.configure(json!({"buckets": {"added": {"skip": null, "maxChangePercent": 100}}})).await?;
+    it.run(SUCCEEDED, "added: 1100 new").await?;
 
     it.rclone("delete site:added").await?;
     it.admin.kubectl("delete garagebucket added --timeout=15m").await?;
     it.put("meanwhile", 1).await?;
-    let log = it.run(&[("MAX_PERCENT", "100")], REFUSED, "added: the copy has this bucket").await?;
-    assert!(log.contains("documents: 1 new"), "{log}");
-    let log = it.run(&[("ACCEPT", "added")], SUCCEEDED, "1100 deleted or overwritten, 0 in the copy").await?;
+    assert!(it.run(REFUSED, "added: the copy has this bucket").await?.contains("documents: 1 new"));
+    it.reports("Refused", "added: the copy has this bucket").await?;
+    let log = it.copy(&["accept", "--yes"], SUCCEEDED, "1100 deleted or overwritten, 0 in the copy").await?;
     assert_eq!(it.rclone(&format!("lsf copy:kept/{}/added", run_of(&log))).await?.lines().count(), 1100);
     hand_on(it).await
 }
 
-async fn a_damaged_copy_fails_every_run_and_only_a_successful_run_prunes(_: Arc<Bed>) -> TestResult {
+async fn a_damaged_copy_fails_the_rehearsal_and_every_run_and_only_a_successful_run_prunes(
+    _: Arc<Bed>,
+) -> TestResult {
     let it = resume().await?;
+    it.copy(&["rehearse"], SUCCEEDED, "all match").await?;
+    // Other bytes, with the same size and time.
+    it.rclone("copyto copy:current/documents/small good && head -c 4096 /dev/zero >bad && touch -r good bad")
+        .await?;
+    it.rclone("copyto --ignore-times bad copy:current/documents/small").await?;
+    it.copy(&["rehearse"], REFUSED, "\"small\" in copy:current/documents differs").await?;
+    it.reports("RehearsalFailed", "small").await?;
+
     let runs = [32, 31, 29].map(|days| {
         (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days))
             .strftime("%Y%m%dT%H%M%SZ")
@@ -300,19 +357,73 @@ async fn a_damaged_copy_fails_every_run_and_only_a_successful_run_prunes(_: Arc<
         let files = it.rclone("lsf -R --files-only copy:").await?;
         Ok(runs.each_ref().map(|run| files.matches(run.as_str()).count()))
     };
-
-    // Other bytes, with the same size and time.
-    it.rclone("copyto copy:current/documents/small good && head -c 4096 /dev/zero >bad && touch -r good bad")
-        .await?;
-    it.rclone("copyto --ignore-times bad copy:current/documents/small").await?;
-    for size in ["100", "1"] {
-        it.run(&[("SAMPLE_SIZE", size)], REFUSED, "documents: damaged: small").await?;
+    for size in [100, 1] {
+        it.configure(json!({"sampleSize": size})).await?;
+        it.run(REFUSED, "documents: damaged: small").await?;
     }
     assert_eq!(left().await?, [3, 3, 2]);
     it.rclone("deletefile copy:current/documents/small").await?;
-    it.run(&[], SUCCEEDED, "documents: 1 new").await?;
+    it.run(SUCCEEDED, "documents: 1 new").await?;
     assert_eq!(left().await?, [0, 1, 2], "of what has expired, only the last list of documents stays");
+    it.copy(&["rehearse"], SUCCEEDED, "all match").await?;
     hand_on(it).await
+}
+
+/// The release whose example made copies with shell scripts.
+const WITH_SCRIPTS: &str = "2be934a8";
+
+async fn a_copy_of_the_last_release_is_continued_and_restored(bed: Arc<Bed>) -> TestResult {
+    let mut it = resume().await?;
+    let (own, workspace) = (it.manifest.clone(), holdfast_tests::bed::tools::workspace());
+    it.manifest = own.replace("copies/site-a", "copies/released");
+    let example = bed
+        .shell(&format!("git -C '{}' show {WITH_SCRIPTS}:examples/off-site-copy.yaml", workspace.display()))
+        .await?;
+    let scripts = example
+        .split_once("\n---\n")
+        .unwrap()
+        .1
+        .replace("schedule: \"0 3 * * *\"", "suspend: true\n  schedule: \"0 3 * * *\"");
+    bed.apply(&format!("{}\n---\n{scripts}", it.manifest)).await?;
+    it.admin.kubectl("wait garagekey/off-site-copy-source --for=condition=Ready --timeout=10m").await?;
+    let mut states = Vec::new();
+    for version in [5, 6] {
+        it.put("a", version).await?;
+        it.admin.kubectl(&format!("create job old-{version} --from=cronjob/off-site-copy")).await?;
+        it.admin.kubectl(&format!("wait job/old-{version} --for=condition=Complete --timeout=10m")).await?;
+        states.push((it.admin.kubectl(&format!("logs job/old-{version}")).await?, it.objects.clone()));
+    }
+    bed.kubectl_with(&["delete", "-f", "-"], Some(&scripts)).await?;
+
+    it.copy(&["rehearse"], SUCCEEDED, "all match").await?;
+    it.put("a", 7).await?;
+    it.run(SUCCEEDED, "documents: 0 new, 1 deleted or overwritten").await?;
+    let (log, objects) = &states[0];
+    sites::add_buckets(&it.admin, &["released"]).await?;
+    it.restore(&["--run", run_of(log), "--to", "released", "--yes"], SUCCEEDED, "restored and compared")
+        .await?;
+    it.expect("released", objects).await?;
+    it.manifest = own;
+    bed.apply(&it.manifest).await?;
+
+    // For the last test.
+    sites::add_buckets(&it.admin, &["restic"]).await?;
+    it.shell(&format!(
+        "{} && restic init && head -c 20M /dev/urandom >files && restic backup files",
+        restic(&it)
+    ))
+    .await?;
+    it.run(SUCCEEDED, "restic: ").await?;
+    hand_on(it).await
+}
+
+/// The variables of a repository in the bucket `restic`.
+fn restic(it: &Fixture) -> String {
+    let client::Client { endpoint, id, secret, .. } = &it.client;
+    format!(
+        "export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret} AWS_DEFAULT_REGION=garage RESTIC_PASSWORD=test RESTIC_CACHE_DIR=\"$(mktemp -d -p .)\" \
+         RESTIC_REPOSITORY=s3:{endpoint}/restic"
+    )
 }
 
 async fn nothing_is_copied_after_a_loss_of_metadata_even_if_no_operator_reports_it(
@@ -329,11 +440,12 @@ async fn nothing_is_copied_after_a_loss_of_metadata_even_if_no_operator_reports_
         (container.trim_start_matches("containerd://"), claims::path(FIRST, "metadata"));
     let lose = format!("rm -r {metadata}/db.lmdb && ctr -n k8s.io tasks kill -s KILL {container}");
     NODES.get().unwrap().shell("kn-1", &lose).await?;
-    it.run(&[("ACCEPT", BUCKET)], FAILED, "No operator keeps the Lease").await?;
+    let mut run = Running::start(&bed, &["copy", "run", "-n", "objects"])?;
+    run.prints("Waiting, because no operator is running").await?;
 
     bed.shell(&format!("{scale}=1")).await?;
     it.admin.site.wait_reason(&bed, "FullyReplicated", "MetadataMayBeLost", WITHIN).await?;
-    it.run(&[("ACCEPT", BUCKET)], FAILED, "its metadata may be lost").await?;
+    run.prints("Waiting, because metadata may be lost").await?;
     assert_eq!(it.stored().await?, before);
     hand_on(it).await
 }
@@ -342,19 +454,39 @@ async fn a_destroyed_site_is_rebuilt_and_restored_and_its_schedule_continues_the
     bed: Arc<Bed>,
 ) -> TestResult {
     let mut it = resume().await?;
+    let before = it.stored().await?;
     it.admin.lift_protection().await?;
     it.admin.kubectl("delete namespace objects --timeout=10m").await?;
     sites::start(&it.admin, THIRD).await?;
-    it.client = sites::add_buckets(&it.admin, &[BUCKET, "earlier", "last-good"]).await?;
+    it.client =
+        sites::add_buckets(&it.admin, &[BUCKET, "earlier", "last-good", "released", "restic"]).await?;
     assert_eq!(it.client.count(BUCKET).await?, 0);
-    it.restore("A whole site", 0, &[]).await?;
-    it.expect(BUCKET, &it.objects).await?;
-
-    let before = it.stored().await?;
     bed.apply(&it.manifest).await?;
-    it.shell(r#"kubectl -n objects patch cronjob off-site-copy -p '{"spec":{"schedule":"* * * * *"}}'"#)
-        .await?;
-    it.await_value("cronjob/off-site-copy", ".status.lastSuccessfulTime").await?;
+    it.configure(json!({"secretName": "off-site-copy", "maxChangePercent": 100})).await?;
+    it.turn_on().await?;
+    it.reports("Restorable", "copy restore -n objects site-a --all").await?;
+    assert_eq!(it.stored().await?, before);
+
+    // The terminal is lost.
+    let mut lost = Running::start(&bed, &["copy", "restore", "-n", "objects", "--all"])?;
+    lost.prints("Following Job").await?;
+    drop(lost);
+    it.copy(&["restore", "--all"], SUCCEEDED, "Restored and compared").await?;
+    it.expect(BUCKET, &it.objects).await?;
+    assert!(
+        it.shell(&format!("{} && restic check --read-data", restic(&it)))
+            .await?
+            .contains("no errors were found")
+    );
+    it.record("a copy and a rehearsal have followed", |record| record["rehearsedAt"].is_string()).await?;
+
+    let minute = (jiff::Timestamp::now().as_second() + 80) / 60 % 60;
+    it.configure(json!({"schedule": format!("{minute} * * * *")})).await?;
+    it.await_value("cronjob/site-a-copy", ".status.lastSuccessfulTime").await?;
     assert_eq!(it.stored().await?, before, "the restored objects were copied again");
+
+    it.configure(json!(null)).await?;
+    it.record("the record is gone", serde_json::Value::is_null).await?;
+    assert!(!it.admin.kubectl("get cronjobs,garagekeys -o name").await?.contains("site-a-copy"));
     Ok(())
 }

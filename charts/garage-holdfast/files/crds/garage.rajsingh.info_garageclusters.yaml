@@ -1076,6 +1076,116 @@ spec:
                 additionalProperties:
                   type: string
                 type: object
+              offSiteCopy:
+                properties:
+                  buckets:
+                    additionalProperties:
+                      properties:
+                        maxChangePercent:
+                          format: int32
+                          maximum: 100.0
+                          minimum: 0.0
+                          type: integer
+                        skip:
+                          type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                  claimName:
+                    type: string
+                  env:
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  image:
+                    type: string
+                  keepDays:
+                    format: int32
+                    maximum: 9999.0
+                    minimum: 1.0
+                    type: integer
+                  maxChangePercent:
+                    format: int32
+                    maximum: 100.0
+                    minimum: 0.0
+                    type: integer
+                  maxSkippedKeys:
+                    format: int32
+                    minimum: 0.0
+                    type: integer
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    type: object
+                  resources:
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: array
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  sampleSize:
+                    format: int32
+                    minimum: 1.0
+                    type: integer
+                  schedule:
+                    type: string
+                  secretName:
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  securityContext:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccountName:
+                    type: string
+                  suspend:
+                    type: boolean
+                  timeZone:
+                    type: string
+                  tolerations:
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  unverified:
+                    type: boolean
+                required:
+                - secretName
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               podAnnotations:
                 additionalProperties:
                   type: string
@@ -2809,6 +2919,9 @@ spec:
               observedGeneration:
                 format: int64
                 type: integer
+              offSiteCopy:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               operation:
                 type: string
               phase:
@@ -5088,6 +5201,140 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              offSiteCopy:
+                description: A scheduled copy of every bucket to another place.
+                properties:
+                  buckets:
+                    additionalProperties:
+                      description: How one bucket is copied.
+                      properties:
+                        maxChangePercent:
+                          description: Its own limit, for a small or busy bucket.
+                          format: int32
+                          maximum: 100.0
+                          minimum: 0.0
+                          type: integer
+                        skip:
+                          description: Do not copy it. What the copy has of it stays.
+                          type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Other settings for some buckets, by global alias.
+                    type: object
+                  claimName:
+                    description: A PersistentVolumeClaim that is mounted at `/destination`, for a copy on a file system.
+                    type: string
+                  env:
+                    description: Variables for rclone, such as `RCLONE_BWLIMIT`. Filters are refused.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  image:
+                    description: An image with rclone 1.73 or newer, and a shell. Defaults to `rclone/rclone:1.73.3`.
+                    type: string
+                  keepDays:
+                    description: For how many days deleted and overwritten objects are kept. Defaults to 30.
+                    format: int32
+                    maximum: 9999.0
+                    minimum: 1.0
+                    type: integer
+                  maxChangePercent:
+                    description: The share of a bucket's copy that one run may delete or overwrite. Defaults to 20.
+                    format: int32
+                    maximum: 100.0
+                    minimum: 0.0
+                    type: integer
+                  maxSkippedKeys:
+                    description: How many keys that rclone cannot copy a bucket may have. Defaults to 0.
+                    format: int32
+                    minimum: 0.0
+                    type: integer
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: The Nodes on which its Pods may run.
+                    type: object
+                  podAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Further annotations of its Pods.
+                    type: object
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: Further labels of its Pods.
+                    type: object
+                  resources:
+                    description: The resources of its Pods. By default, they request 100m and 256Mi, and are limited to 1Gi.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: array
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  sampleSize:
+                    description: How many objects of each bucket a run downloads from both sides and compares. Defaults to 10.
+                    format: int32
+                    minimum: 1.0
+                    type: integer
+                  schedule:
+                    description: A cron schedule. Defaults to `0 3 * * *`.
+                    type: string
+                  secretName:
+                    description: The Secret whose entry `rclone.conf` has the remote `copy`. Its other entries are files in `/secrets`. The operator does not read it.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  securityContext:
+                    description: The security context of its Pods. By default, they run as user 65532.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccountName:
+                    description: The ServiceAccount of its Pods. They need no permission in Kubernetes.
+                    type: string
+                  suspend:
+                    description: Start no copy and no rehearsal. Restores still work.
+                    type: boolean
+                  timeZone:
+                    description: The time zone of the schedule. Defaults to UTC.
+                    type: string
+                  tolerations:
+                    description: The tolerations of its Pods.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  unverified:
+                    description: Copy although the operator cannot tell whether metadata is lost. A GarageCluster with `connectTo` needs that.
+                    type: boolean
+                required:
+                - secretName
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               publicEndpoint:
@@ -8797,6 +9044,10 @@ spec:
                 description: The generation that this status describes.
                 format: int64
                 type: integer
+              offSiteCopy:
+                description: The last off-site copy, rehearsal and restore. Set only with `spec.offSiteCopy`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               operation:
                 description: The open operations, separated by commas. For display only.
                 type: string

@@ -328,6 +328,15 @@ requests! {
             "GarageCluster. A new value requests a new RPC secret, with a restart of all members at once. Afterwards the value has no effect. Removing it cancels a change that has not begun. An empty value is ignored.",
         )
     },
+    /// `accept-copy`.
+    AcceptCopy => RequestSpec {
+        protect_from_flux: true,
+        ..RequestSpec::new(
+            key::ACCEPT_COPY,
+            "the code in the message of `CopiedOffSite`",
+            "GarageCluster. Starts one off-site copy that may do what the last one has refused. A code is valid for one refusal only.",
+        )
+    },
     /// `request-turn`.
     RequestTurn => RequestSpec {
         check: Some(|value| RequestToken::parse(value).map(drop)),

@@ -86,6 +86,20 @@ impl Cadence {
         }
     }
 
+    /// The schedule of `spec.offSiteCopy`.
+    pub fn of_copies(schedule: Option<&str>, zone: Option<&str>) -> Result<Self, Invalid> {
+        let [schedule, zone] =
+            [schedule, zone].map(|text| text.map(str::trim).filter(|text| !text.is_empty()));
+        Self::parse_cron(schedule.unwrap_or(super::off_site::SCHEDULE), zone).map_err(
+            |Invalid { field, why }| {
+                Invalid::new(
+                    if field == Field::TimeZone { Field::CopyTimeZone } else { Field::CopySchedule },
+                    why,
+                )
+            },
+        )
+    }
+
     fn parse_interval(text: &str) -> Result<Self, Invalid> {
         let duration = text.parse::<DurationText>().and_then(|text| text.duration());
         duration
@@ -115,12 +129,14 @@ impl fmt::Display for Cadence {
     }
 }
 
-/// A field of `redundancyVerification`.
+/// A field of `redundancyVerification` or `offSiteCopy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Field {
     Interval,
     Schedule,
     TimeZone,
+    CopySchedule,
+    CopyTimeZone,
 }
 
 impl Field {
@@ -128,6 +144,8 @@ impl Field {
         match self {
             Self::Interval => &["spec", "layoutManagement", "redundancyVerification", "interval"],
             Self::Schedule => &["spec", "layoutManagement", "redundancyVerification", "schedule"],
+            Self::CopySchedule => &["spec", "offSiteCopy", "schedule"],
+            Self::CopyTimeZone => &["spec", "offSiteCopy", "timeZone"],
             Self::TimeZone => &["spec", "layoutManagement", "redundancyVerification", "timeZone"],
         }
     }

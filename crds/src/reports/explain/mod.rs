@@ -153,6 +153,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::ManagementHandleReady => {
             "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
         }
+        ConditionType::CopiedOffSite => {
+            "Whether the off-site copy is current, and its last rehearsal has passed. It is present only with `spec.offSiteCopy`, and never affects `Ready`."
+        }
         ConditionType::DisksHealthy => {
             "Whether the volumes of every running member can be written and read, and still have Garage's files. It is absent if no member has a disk watcher and no fault is known."
         }
@@ -1049,6 +1052,40 @@ table! {
         RolledBack False Good
             "The request was withdrawn, and the site has its old factor. The condition is removed after a day.";
     }
+    CopiedOffSite {
+        Current True Good
+            "The last run has copied every bucket, and the next one is not overdue.";
+        FirstCopy Unknown Working
+            "The first copy has not ended yet, or the site has no bucket."
+            "Wait: " ("copy run" ImpliedSite "") " follows the run, or starts one.";
+        Restoring Unknown Working
+            "A restore is running. No copy runs meanwhile."
+            "Wait. To follow the restore, repeat its command.";
+        Refused False Act
+            "The last run would have deleted or overwritten too much, or has found a mistake in the setup, or a damaged object."
+            "Follow the message, and then run " ("copy run" ImpliedSite "") ". See 'When a run fails' in the manual.";
+        Restorable False Act
+            "The site has none of the content of its copy, so it is new, or another site writes to the same place. The copy is unchanged."
+            "To bring the objects back, run " ("copy restore" ImpliedSite "--all") ". If this is another site, give it another directory in rclone.conf.";
+        Failed False Act
+            "The last run has failed three times. The next one continues it."
+            "Fix the cause that the message names, and run " ("copy run" ImpliedSite "") ".";
+        Old False Act
+            "A scheduled run is more than two hours late."
+            "Follow the message, or run " ("copy run" ImpliedSite "") ", which shows what the run waits for.";
+        NotRun False Act
+            "The operator cannot create the CronJob, the key or a Job, or a Job cannot start."
+            "Fix the cause that the message names.";
+        RehearsalFailed False Act
+            "Objects could not be read from the copy, or differ from what was recorded. A restore may fail too."
+            "See 'When a rehearsal fails' in the manual, and then run " ("copy rehearse" ImpliedSite "") ".";
+        RehearsalOld False Act
+            "No rehearsal has passed for 35 days."
+            "Run " ("copy rehearse" ImpliedSite "") ".";
+        RestoreFailed False Act
+            "The last restore has not brought every object back. This is reported until a restore or a copy succeeds."
+            "Fix the cause that the message names, and repeat the restore, which continues where it ended.";
+    }
     DisksHealthy {
         Tested True Good
             "No volume of a running member has failed.";
@@ -1092,9 +1129,9 @@ mod tests {
     #![allow(clippy::panic)]
     use super::*;
     use crate::reports::conditions::{
-        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, DisksReason, HandleReason,
-        IgnoredReason, InUseReason, LifecycleReason, PendingReason, PermissionsReason, QuotaReason,
-        RecoveryReason, UnownedKeysReason,
+        AccessReason, AdoptionReason, CopyReason, CredentialsReason, DeletionReason, DisksReason,
+        HandleReason, IgnoredReason, InUseReason, LifecycleReason, PendingReason, PermissionsReason,
+        QuotaReason, RecoveryReason, UnownedKeysReason,
     };
     use crate::reports::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FederationReason,
@@ -1145,6 +1182,7 @@ mod tests {
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
             DisksHealthy: DisksReason;
+            CopiedOffSite: CopyReason;
             ReplicationFactorRaised: FactorReason;
         }
         all

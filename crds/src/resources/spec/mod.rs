@@ -8,6 +8,7 @@ mod catch_up;
 mod config;
 mod disk_watch;
 mod layout;
+mod off_site_copy;
 mod pod;
 
 pub use catch_up::CatchUp;
@@ -23,5 +24,6 @@ pub use layout::{ConnectTo, ConnectToClusterRef, LayoutPolicy, RemoteCluster, Si
 pub(crate) use layout::{
     DeletionPolicy, LayoutManagement, MaintenanceSpec, RedundancyVerification, UpdateStrategy, ZoneFrom,
 };
+pub use off_site_copy::{BucketCopySpec, OffSiteCopySpec};
 pub use pod::{HostPathType, PodDisruptionBudgetSpec, PodFields, PvcRetention};
 pub(crate) use pod::{LocalSecretRef, PvcRetentionPolicy, VolumeSpec, VolumeType};

@@ -230,6 +230,11 @@ pub(crate) static CLUSTER: &[Row] = &[
     remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle or edge gateways, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
     run(&["maintenance"], &["suspended"]),
+    run(
+        &["offSiteCopy"],
+        &["secretName", "schedule", "timeZone", "suspend", "unverified", "maxChangePercent", "keepDays", "sampleSize", "maxSkippedKeys", "buckets", "claimName", "image",
+          "env", "resources", "securityContext", "serviceAccountName", "nodeSelector", "tolerations", "podLabels", "podAnnotations"],
+    ),
     run(&["diskWatch"], &["enabled", "letDisksSleep", "resources"]),
     remark(&[""], &["catchUp"], "A federation always waits for the timers."),
     run(&["updateStrategy"], &["type"]),

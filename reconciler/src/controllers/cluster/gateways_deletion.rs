@@ -66,6 +66,7 @@ async fn leave_layout(shared: &Shared, live: &Live, memory: &mut Memory, now: Ti
         federation: None,
         gateways,
         monitor: None,
+        off_site: None,
     };
     let Deletion { gateways: plan, status, actions } =
         needs::resolve(shared, &reads.input(shared, live, memory, now.timestamp()), decision::on_deletion)

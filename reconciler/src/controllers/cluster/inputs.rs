@@ -32,6 +32,7 @@ pub(super) struct Reads {
     pub(super) gateways: Option<GatewayReads>,
     /// Read after the gateways' clients are routed, which it must not delay.
     pub(super) monitor: Option<MonitorPlan>,
+    pub(super) off_site: Option<Result<crate::operations::off_site::Found, String>>,
 }
 
 impl Reads {
@@ -71,7 +72,17 @@ impl Reads {
             .pool
             .saved_layout
             .take_if(|it| Some(*it) != layout_file::to_save(garage) || layout_file::awaits_save(garage));
-        Self { observation, failed, pages, factor, transit, federation, gateways, monitor: None }
+        Self {
+            observation,
+            failed,
+            pages,
+            factor,
+            transit,
+            federation,
+            gateways,
+            monitor: None,
+            off_site: None,
+        }
     }
 
     pub(super) fn input<'a>(
@@ -105,6 +116,7 @@ impl Reads {
                 refused: &memory.gateways.refused,
             }),
             monitor: self.monitor.as_ref(),
+            off_site: self.off_site.as_ref(),
             disk: memory.replace_disk.clone(),
             entropy: rand::random(),
             now,

@@ -40,6 +40,8 @@ pub(super) struct Memory {
     pub remote: super::remote_io::Memory,
     pub gateways: super::gateways_read::Memory,
     pub monitoring: super::monitoring_io::Memory,
+    /// The last write for the off-site copy that the API server has refused.
+    pub off_site_refusal: Option<String>,
     pub replace_disk: DiskMemory,
     pub cleared: super::files_io::Cleared,
     pub admission: Option<super::admission_io::Answers>,

@@ -46,6 +46,7 @@ mod metrics;
 mod monitoring_io;
 mod needs;
 mod observation;
+mod off_site_io;
 mod outcomes;
 mod read;
 mod reconcile;

@@ -87,6 +87,9 @@ impl Executor<'_> {
                     memory.ledger_due = Some(Timestamp::now() + ledger_io::RETRY);
                 }
             },
+            (Source::OffSiteCopy, Outcome::NotExecuted(refusal @ Refusal::Denied { .. })) => {
+                memory.off_site_refusal = Some(refusal.to_string());
+            }
             (Source::Monitor, _) => monitoring_io::note(outcome, &mut memory.monitoring),
             _ => {}
         }

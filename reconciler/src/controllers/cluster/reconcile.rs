@@ -13,7 +13,9 @@ use super::inputs::Reads;
 use super::memory::Memory;
 use super::read::{self, Live, Stored};
 use super::status_write::write;
-use super::{Error, Shared, gateways_deletion, health_metrics, maintenance_io, monitoring_io, needs};
+use super::{
+    Error, Shared, gateways_deletion, health_metrics, maintenance_io, monitoring_io, needs, off_site_io,
+};
 use crate::backend::objects::remove_finalizer;
 use crate::controller_runtime::finalizers::waits_for;
 use crate::controller_runtime::requeue::{ACTIVE, AFTER_ACTION};
@@ -89,6 +91,7 @@ pub(super) async fn run(
     let executor = Executor { shared, live: &live, reads: &reads, plans: None };
     Box::pin(executor.run(actions::urgent(plans.gateways.as_ref()).as_slice(), false, memory)).await?;
     reads.monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring).await;
+    reads.off_site = Box::pin(off_site_io::read(shared, &live.cluster, memory.off_site_refusal.take())).await;
     let (observation, input) = (&reads.observation, reads.input(shared, &live, memory, now));
     let disk =
         Box::pin(needs::resolve(shared, &input, |input, answers| disk::plan(input, &plans, answers))).await?;

@@ -49,6 +49,7 @@ pub(super) struct SiteMetrics {
     without_room: Option<i64>,
     /// U11: the only member that is down is stopped for a copy.
     is_copying: bool,
+    off_site: Option<Box<holdfast_crds::operations::off_site::OffSiteCopy>>,
     failed_disks: Vec<FailedDisk>,
     /// By member.
     snapshots: BTreeMap<String, Snapshots>,
@@ -63,6 +64,7 @@ impl SiteMetrics {
             self.maintenance.clone_from(&status.node_local_service);
             self.rollout.clone_from(&status.member_rollout);
             self.gateways.clone_from(&status.gateways);
+            self.off_site.clone_from(&status.off_site_copy);
             self.failed_disks = status.details.as_ref().map_or_default(|it| it.failed_disks.clone());
             let is_alone = status
                 .health
@@ -222,6 +224,16 @@ const PER_SITE: &[(&str, &str, Read)] = &[
         "copying_volumes",
         "1 while the volumes of a member are copied and no other member is down, otherwise 0",
         |f| Some(f.is_copying.into()),
+    ),
+    (
+        "off_site_copy_timestamp_seconds",
+        "End of the last good off-site copy, in seconds since the epoch; 0 before the first; absent without spec.offSiteCopy",
+        |f| Some(f.off_site.as_ref()?.copied_at.map_or(0, Time::as_second)),
+    ),
+    (
+        "off_site_rehearsal_timestamp_seconds",
+        "End of the last rehearsal that passed, in seconds since the epoch; 0 before the first; absent without spec.offSiteCopy",
+        |f| Some(f.off_site.as_ref()?.rehearsed_at.map_or(0, Time::as_second)),
     ),
     ("proof_stage_launches", "Repairs launched for the current stage; at most 3", |f| {
         Some(f.redundancy.as_ref()?.verification.as_ref()?.evidence.as_ref()?.launches.unwrap_or(0).into())

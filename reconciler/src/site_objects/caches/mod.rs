@@ -187,6 +187,18 @@ pub(crate) fn start(
             Index::unwatched()
         },
     };
+    // These only cause a reconcile, which reads them itself.
+    if kinds.contains(&Watched::of::<StatefulSet>()) {
+        watch_by::<Pod>(
+            label::OFF_SITE_COPY,
+            client,
+            namespace,
+            "Pods of off-site copies",
+            tasks,
+            wakes.clone(),
+            |_| (),
+        );
+    }
     let writer = Writer::default();
     let clusters = writer.as_reader();
     let events = listed(api::<ClusterMeta>(client, namespace), "").reflect(writer);

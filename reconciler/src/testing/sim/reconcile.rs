@@ -109,6 +109,7 @@ impl Scene {
                 refused: &[],
             }),
             monitor: None,
+            off_site: None,
             disk: DiskMemory::default(),
             entropy: self.entropy,
             now: self.now,

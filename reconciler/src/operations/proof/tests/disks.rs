@@ -100,7 +100,8 @@ fn no_proof_ends_while_a_node_may_hide_checks_in_its_queue() {
     let mut w = world();
     w.disks.hidden_until.insert(identity(1), time(1_000_000));
     w.request("one");
-    for _ in 0..90 {
+    until(&mut w, Phase::Settling, 60);
+    for _ in 0..20 {
         w.garage.write();
         w.run(60, 60).unwrap();
     }

@@ -1,0 +1,467 @@
+//! One run: plans every bucket, copies those that pass, compares a sample, and prunes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::operations::off_site::{Acceptance, Outcome, Report};
+use holdfast_crds::text::list;
+use holdfast_crds::text::units::count;
+use jiff::Timestamp;
+use rand::seq::IteratorRandom as _;
+
+use super::layout::{self, Layout, Recorded};
+use super::permit::Permits;
+use super::plan::{self, Extent, Finding, Origin, Table};
+use super::rclone::{Lines, Rclone};
+use super::{Result, Stop, say};
+
+/// The most keys of one kind in the log, and the most buckets in a report.
+const LOGGED: usize = 100;
+const NAMED: usize = 30;
+/// The smallest part of an upload in several parts.
+const SMALLEST_PART: u64 = 5 << 20;
+
+/// Flags of `copy run`.
+#[derive(Debug, clap::Args)]
+pub(super) struct Settings {
+    /// The share of a bucket's copy that the run may delete or overwrite
+    #[arg(long, default_value_t = 20, value_name = "PERCENT", value_parser = percent)]
+    max_change_percent: u8,
+    /// Another limit for a small or busy bucket (repeatable)
+    #[arg(long, value_name = "BUCKET=PERCENT", value_parser = bucket_limit)]
+    bucket_limit: Vec<(String, u8)>,
+    /// Do not copy this bucket (repeatable)
+    #[arg(long, value_name = "BUCKET")]
+    skip: Vec<String>,
+    /// For how many days deleted and overwritten objects are kept
+    #[arg(long, default_value_t = 30, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=9999))]
+    keep_days: u16,
+    /// How many objects of each bucket are downloaded from both sides and compared
+    #[arg(long, default_value = "10", value_name = "OBJECTS")]
+    sample_size: std::num::NonZeroUsize,
+    /// How many keys that rclone cannot copy a bucket may have
+    #[arg(long, default_value_t = 0, value_name = "KEYS")]
+    max_skipped_keys: usize,
+    /// Lift the limit of this bucket, or with * that of all, for this run. The old objects are still kept (repeatable)
+    #[arg(long, value_name = "BUCKET")]
+    accept: Vec<String>,
+    /// How many objects an administrator has seen refused in those buckets.
+    #[arg(long, hide = true)]
+    accept_at_most: Option<usize>,
+    /// Continue the copy of a site with another name
+    #[arg(long)]
+    take_over: bool,
+    /// Show what would change, and change nothing
+    #[arg(long)]
+    pub(super) dry_run: bool,
+}
+
+fn percent(text: &str) -> std::result::Result<u8, &'static str> {
+    text.parse().ok().filter(|it| *it <= 100).ok_or("write a whole number from 0 to 100")
+}
+
+fn bucket_limit(text: &str) -> std::result::Result<(String, u8), &'static str> {
+    let (bucket, limit) = text.rsplit_once('=').ok_or("write it as logs=60")?;
+    Ok((bucket.to_owned(), percent(limit)?))
+}
+
+impl Settings {
+    fn accepts(&self, bucket: &str) -> bool {
+        self.accept.iter().any(|it| it == bucket || it == "*")
+    }
+
+    fn limit(&self, bucket: &str) -> u8 {
+        self.bucket_limit.iter().rfind(|it| it.0 == bucket).map_or(self.max_change_percent, |it| it.1)
+    }
+}
+
+/// The listings of a bucket, and the keys that change. Only these do, whatever happens to the site meanwhile.
+struct Bucket<'a> {
+    name: &'a str,
+    extent: Extent,
+    listings: Listings,
+    new: Lines,
+    /// The new and the changed ones.
+    written: Lines,
+    deleted: Lines,
+    /// The changed and the deleted ones.
+    replaced: Lines,
+}
+
+struct Listings {
+    site: Lines,
+    copy: Lines,
+    record: Option<Lines>,
+}
+
+impl Listings {
+    /// The table, and the directory markers of the site.
+    fn table(&self) -> Result<(Table, Vec<String>)> {
+        let (mut table, mut markers) = (Table::new(), Vec::new());
+        self.site.objects(|key, stamp, _| match stamp {
+            Some(_) => table.entry(key.into()).or_default().site = stamp,
+            None => markers.push(key.to_owned()),
+        })?;
+        self.copy.objects(|key, stamp, _| table.entry(key.into()).or_default().copy = stamp)?;
+        if let Some(record) = &self.record {
+            layout::read_record(record, |key, it| {
+                table.get_mut(key).into_iter().for_each(|row| row.recorded = Some(it));
+            })?;
+        }
+        Ok((table, markers))
+    }
+}
+
+struct Run<'a> {
+    rclone: &'a Rclone,
+    layout: &'a Layout,
+    settings: &'a Settings,
+    name: String,
+}
+
+pub(super) fn perform(
+    rclone: &Rclone,
+    layout: &Layout,
+    permits: &Permits,
+    site: &str,
+    settings: &Settings,
+) -> Result<Report> {
+    let accept = |outcome, message: String, acceptance| {
+        Stop(Report { acceptance: Some(acceptance), ..Report::new(outcome, message) })
+    };
+    let of_buckets = |names: Vec<&str>, replaced: usize| Acceptance {
+        buckets: if names.len() > NAMED {
+            vec!["*".to_owned()]
+        } else {
+            names.into_iter().map(str::to_owned).collect()
+        },
+        replaced: replaced as u64,
+        takes_over: settings.take_over,
+    };
+    if let Some(owner) = layout.owner.as_deref().filter(|owner| *owner != site && !settings.take_over) {
+        let message = format!(
+            "The copy belongs to the site {owner}, not to {site}, so nothing was changed. Choose another directory in rclone.conf. If this site \
+             has replaced that one, accept the run (--take-over)."
+        );
+        return Err(accept(
+            Outcome::Refused,
+            message,
+            Acceptance { takes_over: true, ..Acceptance::default() },
+        ));
+    }
+    let created = layout::site_buckets(rclone)?;
+    let run = Run { rclone, layout, settings, name: layout.next_run(Timestamp::now()) };
+    let (mut buckets, mut problems) = (Vec::new(), Vec::new());
+    for name in created.keys().chain(&layout.buckets).collect::<BTreeSet<_>>() {
+        if settings.skip.contains(name) {
+            say(format_args!("{name}: not copied, because it is skipped."));
+            continue;
+        }
+        match run.plan(name, Origin::of(layout, name, created.get(name).copied())) {
+            Ok(bucket) => buckets.push(bucket),
+            Err(stop) => problems.push((name.as_str(), stop)),
+        }
+    }
+    if !settings.dry_run && buckets.iter().any(|it| it.extent.replaced > 0) {
+        permits.confirm()?;
+    }
+    let over_limit = |it: &Bucket<'_>| it.extent.refusal(settings.limit(it.name));
+    let accepted: usize = buckets
+        .iter()
+        .filter(|it| settings.accepts(it.name) && over_limit(it).is_some())
+        .map(|it| it.extent.replaced)
+        .sum();
+    // What has changed since the refusal was not accepted.
+    let is_accepted =
+        !settings.accept.is_empty() && settings.accept_at_most.is_none_or(|most| accepted <= most);
+    let refusal = |it: &Bucket<'_>| over_limit(it).filter(|_| !(is_accepted && settings.accepts(it.name)));
+    let replaced = buckets.iter().filter(|it| refusal(it).is_some()).map(|it| it.extent.replaced).sum();
+    let refused: Vec<(&str, String)> =
+        buckets.iter().filter_map(|it| Some((it.name, refusal(it)?))).collect();
+    let names: Vec<&str> = refused.iter().map(|it| it.0).collect();
+    if !is_accepted && plan::is_another_site(buckets.iter().map(|it| it.extent)) {
+        let message = format!(
+            "The site has none of the buckets that were copied ({}), or only new ones with their names, so nothing was changed. If it is a new \
+             site, it can be restored from the copy. If another site writes there, choose another directory in rclone.conf.",
+            list::some_of(&names, 5)
+        );
+        return Err(accept(Outcome::Restorable, message, of_buckets(names, replaced)));
+    }
+    buckets.retain(|it| !names.contains(&it.name));
+    let next = "Its copy is unchanged. Restore the bucket, or accept the change (--accept).";
+    problems.extend(refused.iter().map(|(name, why)| (*name, Stop::refused(format!("{why}. {next}")))));
+    if settings.dry_run {
+        for bucket in &buckets {
+            say(format_args!("{}.", bucket.summary()));
+        }
+    } else {
+        if layout.owner.as_deref() != Some(site) {
+            Layout::set_owner(rclone, site)?;
+        }
+        layout.set_origins(
+            rclone,
+            buckets.iter().filter_map(|it| Some((it.name.to_owned(), *created.get(it.name)?))),
+        )?;
+        for bucket in &buckets {
+            permits.check()?;
+            problems.extend(run.copy(bucket).err().map(|stop| (bucket.name, stop)));
+        }
+    }
+    problems.sort_by_key(|(_, stop)| stop.0.outcome != Outcome::Failed);
+    let mut texts =
+        problems.iter().map(|(name, stop)| (stop.0.outcome, format!("Bucket {name}: {}", stop.0.message)));
+    if let Some((outcome, first)) = texts.next() {
+        texts.for_each(|(_, text)| say(text));
+        let others = (problems.len() > 1).then(|| {
+            format!(" Also not copied: {}.", list::some_of(problems[1..].iter().map(|it| it.0), 10))
+        });
+        let acceptance = (!names.is_empty()).then(|| of_buckets(names, replaced));
+        return Err(Stop(Report { acceptance, ..Report::new(outcome, first + &others.unwrap_or_default()) }));
+    }
+    if settings.dry_run {
+        return Ok(Report::new(Outcome::Done, "Nothing was changed."));
+    }
+    if created.is_empty() {
+        return Ok(Report::new(Outcome::NoBuckets, "The site lists no bucket, so there is nothing to copy."));
+    }
+    layout.prune(rclone, settings.keep_days, Timestamp::now())?;
+    Ok(Report::new(Outcome::Done, format!("Run {} has copied {}.", run.name, count(buckets.len(), "bucket"))))
+}
+
+impl Bucket<'_> {
+    fn summary(&self) -> String {
+        let all = self.extent.existing + self.new.count() - self.deleted.count();
+        format!(
+            "{}: {} new, {} deleted or overwritten, {all} in the copy",
+            self.name,
+            self.new.count(),
+            self.replaced.count()
+        )
+    }
+}
+
+fn log(bucket: &str, what: &str, keys: &[impl AsRef<str>]) {
+    keys.iter().take(LOGGED).for_each(|key| say(format_args!("{bucket}: {what}: {}", key.as_ref())));
+    if keys.len() > LOGGED {
+        say(format_args!("{bucket}: {what}, and {} more", keys.len() - LOGGED));
+    }
+}
+
+impl Run<'_> {
+    fn plan<'b>(&self, name: &'b str, origin: Origin) -> Result<Bucket<'b>> {
+        let (rclone, from, to) = (self.rclone, self.rclone.site(name), layout::current(name));
+        let of_site = || {
+            if origin == Origin::Gone {
+                Lines::of([""; 0])
+            } else {
+                rclone.list(&from, None, false)?.or("it cannot be listed")
+            }
+        };
+        let of_copy = || {
+            let last = Layout::runs(&self.layout.records, name).next_back();
+            Result::Ok((
+                rclone.stored(&to, None)?,
+                last.map(|run| self.layout.record(rclone, run, name)).transpose()?.flatten(),
+            ))
+        };
+        let (site, (copy, record)) = std::thread::scope(|scope| {
+            let site = scope.spawn(of_site);
+            let copy = of_copy();
+            Result::Ok((site.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?, copy?))
+        })?;
+        let listings = Listings { site, copy, record };
+        let (table, _) = listings.table()?;
+        let found = |wanted: &'static [Finding]| {
+            table.iter().filter(move |(key, row)| wanted.contains(&row.finding(key))).map(|it| &**it.0)
+        };
+
+        let (undecided, mut changed, mut rewritten) =
+            (Lines::of(found(&[Finding::Undecided]))?, BTreeSet::new(), Vec::new());
+        if undecided.count() > 0 {
+            let compared = rclone.call(
+                &["sync", "--dry-run", "--retries=1", "--combined=-"],
+                Some(&undecided),
+                &[&from, &to],
+            )?;
+            let mut equal = BTreeSet::new();
+            compared.or("it cannot be compared with its copy")?.each(|line| {
+                equal.extend(
+                    line.strip_prefix("= ").and_then(|key| table.get_key_value(key)).map(|it| &**it.0),
+                );
+            })?;
+            changed.extend(found(&[Finding::Undecided]).filter(|key| !equal.contains(key)));
+            rewritten
+                .extend(equal.into_iter().filter(|key| origin == Origin::Same && table[*key].was_written()));
+        }
+        let keys = Lines::of(&rewritten)?;
+        let ((of_site, _), (of_copy, _)) = (rclone.sums(&from, &keys)?, rclone.sums(&to, &keys)?);
+        changed.extend(
+            rewritten
+                .into_iter()
+                .filter(|key| of_site.get(*key).is_none_or(|sum| of_copy.get(*key) != Some(sum))),
+        );
+
+        let with_changed = |wanted| Lines::of(found(wanted).chain(changed.iter().copied()));
+        let replaced = with_changed(&[Finding::Changed, Finding::Deleted])?;
+        let existing =
+            found(&[Finding::Settled, Finding::Changed, Finding::Deleted, Finding::Undecided]).count();
+        Ok(Bucket {
+            name,
+            extent: Extent { origin, existing, replaced: replaced.count() },
+            new: Lines::of(found(&[Finding::New]))?,
+            written: with_changed(&[Finding::New, Finding::Changed])?,
+            deleted: Lines::of(found(&[Finding::Deleted]))?,
+            replaced,
+            listings,
+        })
+    }
+
+    /// Unlike `--backup-dir`, this leaves no gap in `current` if the run is stopped. Returns the keys that were not kept, and why.
+    fn keep(&self, bucket: &Bucket<'_>) -> Result<(BTreeSet<String>, String)> {
+        let (from, kept) = (layout::current(bucket.name), layout::kept(&self.name, bucket.name));
+        let cause = self.rclone.copy(&from, &kept, &bucket.replaced, true)?.cause;
+        let mut unsaved: BTreeSet<String> = bucket.replaced.all()?.into_iter().collect();
+        if !unsaved.is_empty() {
+            self.rclone.stored(&kept, None)?.objects(|key, _, _| _ = unsaved.remove(key))?;
+        }
+        Ok((unsaved, cause.unwrap_or_else(|| format!("it did not arrive in {kept}"))))
+    }
+
+    fn copy(&self, bucket: &Bucket<'_>) -> Result<()> {
+        let (rclone, name) = (self.rclone, bucket.name);
+        let (from, to) = (rclone.site(name), layout::current(name));
+        let (unsaved, cause) = self.keep(bucket)?;
+        let saved = |keys: &Lines| Lines::of(keys.all()?.into_iter().filter(|key| !unsaved.contains(key)));
+        rclone.delete(&to, &saved(&bucket.deleted)?)?;
+        if bucket.deleted.count() > 0 {
+            // On a file system, a key can take the name of a directory.
+            rclone
+                .call(&["rmdirs"], None, &[&to])?
+                .or_empty()
+                .or("its empty directories cannot be removed")?;
+        }
+        rclone
+            .copy(&from, &to, &saved(&bucket.written)?, true)?
+            .or("its copy is incomplete, and the next run continues it")?;
+        if let Some(key) = unsaved.first() {
+            return Err(Stop::failed(format!(
+                "{} could not be kept and stayed as they were, such as {key:?}: {cause}. If that object is damaged, delete it from {to}.",
+                count(unsaved.len(), "old object")
+            )));
+        }
+        say(format_args!("{}.", bucket.summary()));
+        if bucket.extent.origin == Origin::Gone {
+            return Ok(());
+        }
+        let (mut table, markers) = bucket.listings.table()?;
+        if bucket.written.count() + bucket.deleted.count() > 0 {
+            for row in table.values_mut() {
+                row.copy = None;
+            }
+            rclone
+                .stored(&to, None)?
+                .objects(|key, stamp, _| table.entry(key.into()).or_default().copy = stamp)?;
+        }
+        log(name, "skipped directory marker", &markers);
+        self.check(name, &table)
+    }
+
+    /// Compares a sample, records the run, and reports the keys that the copy lacks.
+    fn check(&self, name: &str, table: &Table) -> Result<()> {
+        let (rclone, from, to) = (self.rclone, self.rclone.site(name), layout::current(name));
+        // Keys that differed are checked again, so that another sample cannot hide them.
+        let earlier = format!("copy:damaged/{name}");
+        let mut sample: BTreeSet<String> = if self.layout.damaged.contains(name) {
+            rclone.read(&earlier)?.all()?.into_iter().collect()
+        } else {
+            BTreeSet::new()
+        };
+        let copied = table
+            .iter()
+            .filter(|(key, row)| row.copy.is_some() && plan::can_be_copied(key))
+            .map(|it| it.0.to_string());
+        sample.extend(copied.sample(&mut rand::rng(), self.settings.sample_size.get().min(table.len())));
+        let keys = Lines::of(&sample)?;
+        let ((of_site, _), (of_copy, _)) = (rclone.sums(&from, &keys)?, rclone.sums(&to, &keys)?);
+        let agreed = |key: &str| of_site.get(key).copied().filter(|sum| of_copy.get(key) == Some(sum));
+
+        // A key that a client has written or deleted during the run is neither skipped nor damaged, and the next run compares it.
+        let is_open = |key: &str, row: &plan::Row| {
+            row.site.is_some()
+                && (row.finding(key) != Finding::Settled || sample.contains(key) && agreed(key).is_none())
+        };
+        let open = Lines::of(
+            table.iter().filter(|(key, row)| plan::can_be_copied(key) && is_open(key, row)).map(|it| it.0),
+        )?;
+        // An object that was uploaded in parts has no sum in the listing.
+        let is_large = |row: &plan::Row| row.site.is_some_and(|it| it.size >= SMALLEST_PART);
+        let large = Lines::of(
+            table
+                .iter()
+                .filter(|(key, row)| row.finding(key) == Finding::Undecided && is_large(row))
+                .map(|it| it.0),
+        )?;
+        let ((of_large, _), mut stable) = (rclone.sums(&from, &large)?, BTreeMap::new());
+        if open.count() > 0 {
+            let again = rclone.list(&from, Some(&open), true)?.or("it cannot be listed")?;
+            again.objects(|key, stamp, md5| {
+                stable.extend(
+                    table
+                        .get_key_value(key)
+                        .filter(|it| stamp.is_some() && it.1.site == stamp)
+                        .map(|it| (&**it.0, md5)),
+                );
+            })?;
+        }
+        let recorded = |key: &str, row: &plan::Row| {
+            let copy = row.copy.filter(|_| plan::can_be_copied(key))?;
+            let (site_time, md5) = match (row.finding(key), stable.get(key), row.site) {
+                (Finding::Settled, _, Some(site)) => {
+                    (site.time, row.recorded.and_then(|it| it.md5).or_else(|| agreed(key)))
+                }
+                (Finding::Undecided, Some(md5), Some(site)) => {
+                    (site.time, agreed(key).or(of_large.get(key).copied()).or(*md5))
+                }
+                _ => (0, None),
+            };
+            Some(Recorded { site_time, copy_time: copy.time, size: copy.size, md5 })
+        };
+        layout::write_run(
+            rclone,
+            &self.name,
+            name,
+            table.iter().filter_map(|(key, row)| Some((&**key, recorded(key, row)?))),
+        )?;
+
+        let is_skipped = |key: &str, row: &plan::Row| {
+            row.site.is_some()
+                && (!plan::can_be_copied(key) || row.copy.is_none() && stable.contains_key(key))
+        };
+        let skipped: Vec<&str> =
+            table.iter().filter(|(key, row)| is_skipped(key, row)).map(|it| &**it.0).collect();
+        let damaged: Vec<&String> =
+            sample.iter().filter(|key| stable.contains_key(key.as_str()) && agreed(key).is_none()).collect();
+        log(name, "skipped", &skipped);
+        log(name, "damaged", &damaged);
+        if let Some(first) = damaged.first() {
+            rclone.write(&earlier, Lines::of(&damaged)?.path())?;
+            return Err(Stop::refused(format!(
+                "{} of {} differ from their copy or cannot be read, such as {first:?}. Run again. If they stay damaged and the site has the right \
+                 content, delete them from {to}.",
+                damaged.len(),
+                count(sample.len(), "sampled key")
+            )));
+        }
+        if self.layout.damaged.contains(name) {
+            rclone.delete("copy:damaged", &Lines::of([name])?)?;
+        }
+        let most = self.settings.max_skipped_keys;
+        match skipped.first().filter(|_| skipped.len() > most) {
+            None => Ok(()),
+            Some(first) => Err(Stop::refused(format!(
+                "rclone cannot copy {} of its keys, such as {first:?}, and at most {most} may be skipped. Rename them, or raise maxSkippedKeys \
+                 (--max-skipped-keys).",
+                skipped.len()
+            ))),
+        }
+    }
+}
