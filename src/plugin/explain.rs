@@ -76,7 +76,7 @@ mod tests {
         assert!(text.contains("Refused NodeLocalIdentityReplaced=False"), "{text}");
         assert!(text.contains("Refused StorageRolloutReady=False"), "{text}");
         assert!(text.contains("Refused MemberRemoved=False"), "{text}");
-        assert_eq!(text.matches("what to do:").count(), 8);
+        assert_eq!(text.matches("what to do:").count(), 9);
     }
 
     #[test]

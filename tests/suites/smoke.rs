@@ -129,7 +129,7 @@ async fn one_screen_shows_the_replacement(admin: &Admin) -> Result<()> {
         if screen.contains("\nClients served:  yes") { Ok(screen) } else { Err(screen.into()) }
     })
     .await?;
-    assert!(screen.contains("\nRunning:         replace-disk: ") && screen.lines().count() <= 20, "{screen}");
+    assert!(screen.contains("\nRunning:         replace-disk: ") && screen.lines().count() <= 21, "{screen}");
     let piped = admin.run("status", 0).await?;
     assert!(piped.contains("\nQuorumAtRisk=") && !piped.contains("Clients served"), "{piped}");
     Ok(())

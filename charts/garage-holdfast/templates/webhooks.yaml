@@ -52,12 +52,15 @@ webhooks:
           || object.?spec.?storage.?metadataSnapshotsDir.hasValue() || object.?spec.?blocks.?size.hasValue()
           {{- end }}
           || {{ $scheduled }}.exists(k, object.{{ $verification }}.hasValue())
+          || ['schedule', 'timeZone'].exists(k, object.?spec.?offSiteCopy[?k].hasValue())
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           : ({{ $validated }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
           || {{ $scheduled }}.exists(k, object.{{ $verification }}.hasValue()
           && object.{{ $verification }} != oldObject.{{ $verification }})
+          || ['schedule', 'timeZone'].exists(k, object.?spec.?offSiteCopy[?k].hasValue()
+          && object.?spec.?offSiteCopy[?k] != oldObject.?spec.?offSiteCopy[?k])
           {{- if $members.manage }}
           || {{ $now }} < {{ $before }} || ({{ $now }} > 0 && {{ $before }} == 0)
           || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata

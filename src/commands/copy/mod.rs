@@ -31,7 +31,7 @@ const MESSAGE: usize = 900;
 /// Copy the buckets of a site to another place, rehearse their restore, and restore them
 ///
 /// Needs rclone 1.73 or newer, and a configuration with two remotes: `site` is Garage, and `copy` is the directory of the copy. In Kubernetes,
-/// set spec.offSiteCopy instead, and use `kubectl holdfast copy`.
+/// set spec.offSiteCopy instead, and use the plugin.
 ///
 /// Exit codes: 0 success; 1 an error that another attempt may not have; 2 invalid command line; 3 an administrator must act.
 #[derive(Debug, clap::Args)]

@@ -210,7 +210,7 @@ impl Rclone {
                 serde_json::from_str(&line).unwrap_or(Logged { msg: line, ..Logged::default() });
             let text = self.redacted(&if object.is_empty() { msg } else { format!("{object}: {msg}") });
             let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-            if is_verbose || stats.is_some() {
+            if is_verbose || stats.is_some() && words.contains(&PROGRESS[0]) {
                 say(format_args!("  rclone: {text}"));
             }
             if level == "error" {

@@ -127,7 +127,7 @@ async fn a_mistake_in_the_setup_is_named_and_changes_nothing(bed: Arc<Bed>) -> T
     let before = it.rclone(everything).await?;
     let other_password = it.rclone("obscure another").await?;
     for (manifest, says) in [
-        (fixture::example()?, "placeholder: access_key_id"),
+        (fixture::example()?, "still have a placeholder"),
         (it.manifest.replace(&it.password, other_password.trim()), "cannot be decrypted"),
         (it.manifest.replace("type = crypt", "type = alias"), "but no readable copy"),
         (it.manifest.replace("password = ", "password "), "A line of rclone.conf"),

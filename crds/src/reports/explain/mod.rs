@@ -1057,31 +1057,31 @@ table! {
             "The last run has copied every bucket, and the next one is not overdue.";
         FirstCopy Unknown Working
             "The first copy has not ended yet, or the site has no bucket."
-            "Wait: " ("copy run" ImpliedSite "") " follows the run, or starts one.";
+            "Wait: " ("copy run" ImpliedSite) " follows the run, or starts one.";
         Restoring Unknown Working
             "A restore is running. No copy runs meanwhile."
             "Wait. To follow the restore, repeat its command.";
         Refused False Act
             "The last run would have deleted or overwritten too much, or has found a mistake in the setup, or a damaged object."
-            "Follow the message, and then run " ("copy run" ImpliedSite "") ". See 'When a run fails' in the manual.";
+            "Follow the message, and then run " ("copy run" ImpliedSite) ". See 'When a run fails' in the manual.";
         Restorable False Act
             "The site has none of the content of its copy, so it is new, or another site writes to the same place. The copy is unchanged."
             "To bring the objects back, run " ("copy restore" ImpliedSite "--all") ". If this is another site, give it another directory in rclone.conf.";
         Failed False Act
             "The last run has failed three times. The next one continues it."
-            "Fix the cause that the message names, and run " ("copy run" ImpliedSite "") ".";
+            "Fix the cause that the message names, and run " ("copy run" ImpliedSite) ".";
         Old False Act
             "A scheduled run is more than two hours late."
-            "Follow the message, or run " ("copy run" ImpliedSite "") ", which shows what the run waits for.";
+            "Follow the message, or run " ("copy run" ImpliedSite) ", which shows what the run waits for.";
         NotRun False Act
             "The operator cannot create the CronJob, the key or a Job, or a Job cannot start."
             "Fix the cause that the message names.";
         RehearsalFailed False Act
             "Objects could not be read from the copy, or differ from what was recorded. A restore may fail too."
-            "See 'When a rehearsal fails' in the manual, and then run " ("copy rehearse" ImpliedSite "") ".";
+            "See 'When a rehearsal fails' in the manual, and then run " ("copy rehearse" ImpliedSite) ".";
         RehearsalOld False Act
             "No rehearsal has passed for 35 days."
-            "Run " ("copy rehearse" ImpliedSite "") ".";
+            "Run " ("copy rehearse" ImpliedSite) ".";
         RestoreFailed False Act
             "The last restore has not brought every object back. This is reported until a restore or a copy succeeds."
             "Fix the cause that the message names, and repeat the restore, which continues where it ended.";
@@ -1241,7 +1241,7 @@ mod tests {
 
     #[test]
     fn a_word_finds_a_reason_in_every_condition_that_has_it_or_all_of_a_condition() {
-        assert_eq!(find("refused").len(), 8);
+        assert_eq!(find("refused").len(), 9);
         assert!(find("fullyreplicated").len() > 10);
         assert!(find("nonsense").is_empty());
     }

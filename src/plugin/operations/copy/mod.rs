@@ -1,4 +1,4 @@
-//! `kubectl holdfast copy`: starts a Job with the Pod of the site's CronJob, and follows it. The Job does the work, so it outlasts this command.
+//! `copy`: starts a Job with the Pod of the site's CronJob, and follows it. The Job does the work, so it outlasts this command.
 
 mod follow;
 
