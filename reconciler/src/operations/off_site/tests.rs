@@ -321,7 +321,7 @@ fn the_code_of_a_refusal_starts_one_accepting_run_and_a_wrong_code_none() {
     world.rests();
     world.cluster.annotations_mut().insert(ACCEPT_COPY.to_owned(), code);
     let accepting = world.step_to_job();
-    assert_eq!(world.last_arguments(), json!(["copy", "run", "--accept=logs"]));
+    assert_eq!(world.last_arguments(), json!(["copy", "run", "--accept=logs", "--accept-at-most=0"]));
     world.rests();
     world.succeed(&accepting);
     let rehearsal = world.step_to_job();
