@@ -31,7 +31,14 @@ impl Permission {
         ["garagebuckets", "garagekeys", "garagereferencegrants"]
             .iter()
             .any(|kind| self.resource.starts_with(kind))
+            && !self.is_for_copies()
             || (self.resource == "secrets" && self.verb == "delete")
+    }
+
+    /// Whether only an off-site copy needs it. Its Jobs run only on real kubelets.
+    pub fn is_for_copies(&self) -> bool {
+        self.group == "batch"
+            || self.resource == "garagekeys" && ["create", "update", "delete"].contains(&self.verb.as_str())
     }
 }
 

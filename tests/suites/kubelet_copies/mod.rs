@@ -190,7 +190,7 @@ async fn an_emptied_or_overwritten_bucket_is_refused_twice_and_copied_once_it_is
         it.run(REFUSED, "11 of 11 keys").await?;
     }
     assert_eq!(it.stored().await?, before);
-    let answered = bed.plugin_on_a_terminal("copy restore -n objects --bucket documents", "y").await?;
+    let answered = bed.plugin_on_a_terminal("copy restore -n objects --bucket documents", "y\n").await?;
     assert!(answered.code == Some(0) && answered.out.contains("overwrites 11 objects"), "{answered:?}");
     it.expect(BUCKET, &original).await?;
 

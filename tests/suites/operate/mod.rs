@@ -566,7 +566,9 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         assert_eq!(asked.forbidden, BTreeSet::new(), "the roles lack something");
         let unused: Vec<String> = granted
             .difference(&asked.used)
-            .filter(|permission| !excused.contains(permission) && !permission.is_for_buckets())
+            .filter(|permission| {
+                !excused.contains(permission) && !permission.is_for_buckets() && !permission.is_for_copies()
+            })
             .map(ToString::to_string)
             .collect();
         if unused.is_empty() {
