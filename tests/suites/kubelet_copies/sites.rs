@@ -79,7 +79,9 @@ pub(crate) async fn add_buckets(admin: &Admin, buckets: &[&str]) -> Result<Clien
         }
         Ok(client)
     };
-    for key in admin.kubectl("get garagekeys -o jsonpath={.items[*].metadata.name}").await?.split(' ') {
+    // The key of a restore is about to be deleted.
+    let keys = admin.kubectl("get garagekeys -o jsonpath={.items[*].metadata.name}").await?;
+    for key in keys.split(' ').filter(|key| !key.contains("-restore-")) {
         eventually("the key can list the buckets", || client(key)).await?;
     }
     eventually("the writer can list the buckets", || client("writer")).await
