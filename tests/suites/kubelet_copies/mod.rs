@@ -487,6 +487,10 @@ async fn a_destroyed_site_is_rebuilt_and_restored_and_its_schedule_continues_the
 
     it.configure(json!(null)).await?;
     it.record("the record is gone", serde_json::Value::is_null).await?;
-    assert!(!it.admin.kubectl("get cronjobs,garagekeys -o name").await?.contains("site-a-copy"));
-    Ok(())
+    // The key has a finalizer.
+    eventually("its objects are gone", async || {
+        let left = it.admin.kubectl("get cronjobs,garagekeys -o name").await?;
+        if left.contains("site-a-copy") { Err(left.into()) } else { Ok(()) }
+    })
+    .await
 }
