@@ -546,10 +546,12 @@ spec:
             description: >-
               The CopiedOffSite condition shows when each last succeeded, and whether the copy waits or is suspended.
         # It looks back, so that a change of leader does not restart the 26 hours. After the setting was removed, it fires for two days.
+        # By then, only a site without a bucket has the reason FirstCopy.
         - alert: GarageCopyMissing
           expr: >-
             max by (namespace, cluster) (max_over_time(garage_holdfast_off_site_copy_timestamp_seconds[26h])) == 0
             and max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[1h] offset 26h))
+            unless on (namespace, cluster) garage_holdfast_condition{type="CopiedOffSite",reason="FirstCopy"} == 1
             or max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[2d]))
             unless max by (namespace, cluster) (last_over_time(garage_holdfast_off_site_copy_timestamp_seconds[1h]))
           for: 5m

@@ -333,6 +333,9 @@ pub struct GarageKeyStatus {
     pub buckets: Vec<KeyBucketStatus>,
     /// The number of those buckets, if the list is incomplete.
     pub bucket_count: Option<i64>,
+    /// The IDs of those that have no global alias, at most 1,001. S3 does not list them, so an off-site copy needs these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unnamed_bucket_ids: Vec<String>,
     /// The IDs of the buckets on which the operator manages this key's permissions.
     pub managed_bucket_grants: Vec<String>,
     /// Whether the operator manages this key's permissions on all buckets, because of `allBuckets`.

@@ -1,5 +1,6 @@
-//! Reads and writes text: encodings, JSON, lists, manifests, shell words, quantities and versions.
+//! Reads and writes text: arguments, encodings, JSON, lists, manifests, shell words, quantities and versions.
 
+pub mod argument;
 pub mod encoding;
 pub mod json;
 pub(crate) mod lenient;

@@ -384,6 +384,8 @@ pub(crate) fn observe(status: &mut GarageKeyStatus, info: &KeyInfo) {
     let mut buckets: Vec<_> = info.buckets.iter().collect();
     buckets.sort_by_key(|bucket| &bucket.id);
     status.bucket_count = i64::try_from(buckets.len()).ok().filter(|_| buckets.len() > SHOWN);
+    let unnamed = buckets.iter().filter(|it| it.global_aliases.is_empty()).map(|it| it.id.clone());
+    status.unnamed_bucket_ids = unnamed.take(holdfast_crds::operations::off_site::MOST_UNNAMED + 1).collect();
     let shown = buckets.into_iter().take(SHOWN).map(|bucket| KeyBucketStatus {
         bucket_id: bucket.id.clone(),
         global_alias: bucket.global_aliases.first().cloned(),

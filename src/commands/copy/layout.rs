@@ -12,7 +12,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use tempfile::NamedTempFile;
 
-use super::rclone::{Lines, Md5, Rclone, md5};
+use super::rclone::{Ended, Lines, Md5, Rclone, md5};
 use super::{Result, Stop, say};
 
 const RUN: &str = "%Y%m%dT%H%M%SZ";
@@ -72,13 +72,17 @@ impl Layout {
         // A destination that is down is named within a minute.
         let top =
             rclone.call(&["lsf", "--low-level-retries=2", "--contimeout=15s"], None, &["copy:"])?.or_empty();
-        let is_encrypted = |cause: &str| {
-            ["decrypt", "authenticate"].iter().any(|it| cause.contains(it)) && !cause.contains("ssh")
+        let readable = |ended: Ended| {
+            let is_encrypted = |cause: &str| {
+                ["decrypt", "authenticate"].iter().any(|it| cause.contains(it)) && !cause.contains("ssh")
+            };
+            if ended.cause.as_deref().is_some_and(is_encrypted) {
+                Err(Stop::refused(PASSWORD))
+            } else {
+                Ok(ended)
+            }
         };
-        if top.cause.as_deref().is_some_and(is_encrypted) {
-            return Err(Stop::refused(PASSWORD));
-        }
-        let top = top
+        let top = readable(top)?
             .or("The destination cannot be read; check its address and its credentials in rclone.conf")?
             .all()?;
         let has = |name: &str| top.iter().any(|it| it == name);
@@ -92,9 +96,8 @@ impl Layout {
             }
             Some(_) => {}
         }
-        let owner = rclone
-            .read(OWNER)
-            .map_err(|stop| if is_encrypted(&stop.0.message) { Stop::refused(PASSWORD) } else { stop })?;
+        let owner =
+            readable(rclone.call(&["cat"], None, &[OWNER])?)?.or(format_args!("{OWNER} cannot be read"))?;
         let names = |directory: &str, words: &[&str]| -> Result<Vec<String>> {
             let path = format!("copy:{directory}");
             if !has(&format!("{directory}/")) {
@@ -251,7 +254,7 @@ pub(super) fn write_run<'k>(
     rclone.write(&format!("copy:runs/{run}/{bucket}"), Lines::of(all.map(|it| it.0))?.path())
 }
 
-/// The buckets of the site, and when each was created.
+/// The buckets of the site, and when each was created. An ID is never that of another bucket, so it needs no time.
 pub(super) fn site_buckets(rclone: &Rclone) -> Result<BTreeMap<String, i64>> {
     let words = [
         "lsf",
@@ -269,5 +272,6 @@ pub(super) fn site_buckets(rclone: &Rclone) -> Result<BTreeMap<String, i64>> {
         .iter()
         .filter_map(|it| it.split_once(';'))
         .map(|(time, name)| (name.to_owned(), time.parse().unwrap_or_default()))
+        .chain(rclone.unnamed.iter().map(|id| (id.clone(), 0)))
         .collect())
 }

@@ -1,6 +1,7 @@
 //! `garage-holdfast copy`: copies the buckets of a site to another place, rehearses their restore, and restores them. This program decides,
 //! and rclone moves the bytes. The rules are in `docs/src/rules/off-site.md`.
 
+mod check;
 mod layout;
 mod permit;
 mod plan;
@@ -48,6 +49,9 @@ pub(crate) struct Args {
     /// A name for the site, which the copy remembers. The operator uses NAMESPACE/NAME [required for run]
     #[arg(long, global = true, env = variable::SITE, value_name = "NAME")]
     site: Option<String>,
+    /// The ID of a bucket without a global alias, which S3 does not list. Its copy has the ID as its name (repeatable)
+    #[arg(long, global = true, env = variable::UNNAMED, value_name = "ID", value_delimiter = ',', value_parser = bucket_id)]
+    bucket_id: Vec<String>,
     #[arg(long, global = true, env = variable::KEY, hide = true)]
     key_directory: Option<PathBuf>,
     #[arg(long, global = true, env = variable::PRIVATE, hide = true)]
@@ -95,6 +99,13 @@ enum Command {
         #[command(flatten)]
         consent: restore::Consent,
     },
+}
+
+fn bucket_id(text: &str) -> std::result::Result<String, &'static str> {
+    let is_id = holdfast_crds::storage::watch::is_hash(text);
+    is_id
+        .then(|| text.to_ascii_lowercase())
+        .ok_or("it needs 64 hexadecimal digits; `garage bucket info` shows them")
 }
 
 /// Why a command ends early.

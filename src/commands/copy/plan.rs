@@ -121,3 +121,62 @@ pub(super) fn is_another_site(all: impl Iterator<Item = Extent>) -> bool {
     let mut copied = all.filter(|it| it.existing > 0).peekable();
     copied.peek().is_some() && copied.all(Extent::is_foreign)
 }
+
+/// The flags of `copy run` that say how much it may replace.
+#[derive(Debug, clap::Args)]
+pub(super) struct Limits {
+    /// The share of a bucket's copy that the run may delete or overwrite
+    #[arg(long, default_value_t = 20, value_name = "PERCENT", value_parser = percent)]
+    max_change_percent: u8,
+    /// Another limit for a small or busy bucket (repeatable)
+    #[arg(long, value_name = "BUCKET=PERCENT", value_parser = bucket_limit)]
+    bucket_limit: Vec<(String, u8)>,
+    /// Lift the limit of this bucket, or with * that of all, for this run. The old objects are still kept (repeatable)
+    #[arg(long, value_name = "BUCKET")]
+    accept: Vec<String>,
+    /// How many objects an administrator has seen refused in those buckets.
+    #[arg(long, hide = true)]
+    accept_at_most: Option<usize>,
+}
+
+fn percent(text: &str) -> std::result::Result<u8, &'static str> {
+    text.parse().ok().filter(|it| *it <= 100).ok_or("write a whole number from 0 to 100")
+}
+
+fn bucket_limit(text: &str) -> std::result::Result<(String, u8), &'static str> {
+    let (bucket, limit) = text.rsplit_once('=').ok_or("write it as logs=60")?;
+    Ok((bucket.to_owned(), percent(limit)?))
+}
+
+/// What a run may not do.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Judgement<'a> {
+    /// Each bucket that stays as it is, with the reason.
+    pub(super) refused: Vec<(&'a str, String)>,
+    /// How many objects those would have replaced.
+    pub(super) replaced: usize,
+    /// No bucket at all may be copied.
+    pub(super) is_another_site: bool,
+}
+
+impl Limits {
+    pub(super) fn judge<'a>(&self, buckets: &[(&'a str, Extent)]) -> Judgement<'a> {
+        let limit = |bucket: &str| {
+            self.bucket_limit.iter().rfind(|it| it.0 == bucket).map_or(self.max_change_percent, |it| it.1)
+        };
+        let mut over: Vec<_> = buckets
+            .iter()
+            .filter_map(|&(name, it)| Some((name, it.refusal(limit(name))?, it.replaced)))
+            .collect();
+        let is_named = |bucket: &str| self.accept.iter().any(|it| it == bucket || it == "*");
+        let named: usize = over.iter().filter(|it| is_named(it.0)).map(|it| it.2).sum();
+        // What has changed since the refusal was not accepted.
+        let is_accepted = named > 0 && self.accept_at_most.is_none_or(|most| named <= most);
+        over.retain(|it| !(is_accepted && is_named(it.0)));
+        Judgement {
+            replaced: over.iter().map(|it| it.2).sum(),
+            refused: over.into_iter().map(|(name, why, _)| (name, why)).collect(),
+            is_another_site: !is_accepted && is_another_site(buckets.iter().map(|it| it.1)),
+        }
+    }
+}

@@ -148,6 +148,8 @@ pub(super) struct Rclone {
     site: String,
     /// What is replaced in everything that it logs.
     pub(super) secrets: Vec<String>,
+    /// The site's buckets that it does not list, and that it reaches by their IDs.
+    pub(super) unnamed: Vec<String>,
     /// Keeps a generated configuration.
     pub(super) private: Option<NamedTempFile>,
 }
@@ -155,7 +157,14 @@ pub(super) struct Rclone {
 impl Rclone {
     pub(super) fn new(program: &Path, config: &Path, site: &str) -> Self {
         let site = format!("{site},list_url_encode=true,no_check_bucket=true:");
-        Self { program: program.into(), config: config.into(), site, secrets: Vec::new(), private: None }
+        Self {
+            program: program.into(),
+            config: config.into(),
+            site,
+            secrets: Vec::new(),
+            unnamed: Vec::new(),
+            private: None,
+        }
     }
 
     /// The path of a bucket of the site.

@@ -257,7 +257,7 @@ pub(super) fn perform(
     }
     let lacks = (!absent.is_empty()).then(|| {
         format!(
-            "The site lacks these buckets: {}. Create them, and repeat the restore.",
+            "The site lacks these buckets: {}. Create them, and repeat the restore. One that has only an ID needs --bucket and --to.",
             list::some_of(&absent, 20)
         )
     });

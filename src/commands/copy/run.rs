@@ -1,39 +1,32 @@
 //! One run: plans every bucket, copies those that pass, compares a sample, and prunes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use holdfast_crds::operations::off_site::{Acceptance, Outcome, Report};
+use holdfast_crds::operations::off_site::{Acceptance, KEEP_DAYS, Outcome, Report};
 use holdfast_crds::text::list;
 use holdfast_crds::text::units::count;
 use jiff::Timestamp;
-use rand::seq::IteratorRandom as _;
 
-use super::layout::{self, Layout, Recorded};
+use super::check::{Check, log};
+use super::layout::{self, Layout};
 use super::permit::Permits;
-use super::plan::{self, Extent, Finding, Origin, Table};
+use super::plan::{Extent, Finding, Judgement, Limits, Origin, Table};
 use super::rclone::{Lines, Rclone};
 use super::{Result, Stop, say};
 
-/// The most keys of one kind in the log, and the most buckets in a report.
-const LOGGED: usize = 100;
+/// The most buckets in a report.
 const NAMED: usize = 30;
-/// The smallest part of an upload in several parts.
-const SMALLEST_PART: u64 = 5 << 20;
 
 /// Flags of `copy run`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Settings {
-    /// The share of a bucket's copy that the run may delete or overwrite
-    #[arg(long, default_value_t = 20, value_name = "PERCENT", value_parser = percent)]
-    max_change_percent: u8,
-    /// Another limit for a small or busy bucket (repeatable)
-    #[arg(long, value_name = "BUCKET=PERCENT", value_parser = bucket_limit)]
-    bucket_limit: Vec<(String, u8)>,
+    #[command(flatten)]
+    limits: Limits,
     /// Do not copy this bucket (repeatable)
     #[arg(long, value_name = "BUCKET")]
     skip: Vec<String>,
     /// For how many days deleted and overwritten objects are kept
-    #[arg(long, default_value_t = 30, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=9999))]
+    #[arg(long, default_value_t = KEEP_DAYS, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=9999))]
     keep_days: u16,
     /// How many objects of each bucket are downloaded from both sides and compared
     #[arg(long, default_value = "10", value_name = "OBJECTS")]
@@ -41,37 +34,12 @@ pub(super) struct Settings {
     /// How many keys that rclone cannot copy a bucket may have
     #[arg(long, default_value_t = 0, value_name = "KEYS")]
     max_skipped_keys: usize,
-    /// Lift the limit of this bucket, or with * that of all, for this run. The old objects are still kept (repeatable)
-    #[arg(long, value_name = "BUCKET")]
-    accept: Vec<String>,
-    /// How many objects an administrator has seen refused in those buckets.
-    #[arg(long, hide = true)]
-    accept_at_most: Option<usize>,
     /// Continue the copy of a site with another name
     #[arg(long)]
     take_over: bool,
     /// Show what would change, and change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-}
-
-fn percent(text: &str) -> std::result::Result<u8, &'static str> {
-    text.parse().ok().filter(|it| *it <= 100).ok_or("write a whole number from 0 to 100")
-}
-
-fn bucket_limit(text: &str) -> std::result::Result<(String, u8), &'static str> {
-    let (bucket, limit) = text.rsplit_once('=').ok_or("write it as logs=60")?;
-    Ok((bucket.to_owned(), percent(limit)?))
-}
-
-impl Settings {
-    fn accepts(&self, bucket: &str) -> bool {
-        self.accept.iter().any(|it| it == bucket || it == "*")
-    }
-
-    fn limit(&self, bucket: &str) -> u8 {
-        self.bucket_limit.iter().rfind(|it| it.0 == bucket).map_or(self.max_change_percent, |it| it.1)
-    }
 }
 
 /// The listings of a bucket, and the keys that change. Only these do, whatever happens to the site meanwhile.
@@ -164,21 +132,10 @@ pub(super) fn perform(
     if !settings.dry_run && buckets.iter().any(|it| it.extent.replaced > 0) {
         permits.confirm()?;
     }
-    let over_limit = |it: &Bucket<'_>| it.extent.refusal(settings.limit(it.name));
-    let accepted: usize = buckets
-        .iter()
-        .filter(|it| settings.accepts(it.name) && over_limit(it).is_some())
-        .map(|it| it.extent.replaced)
-        .sum();
-    // What has changed since the refusal was not accepted.
-    let is_accepted =
-        !settings.accept.is_empty() && settings.accept_at_most.is_none_or(|most| accepted <= most);
-    let refusal = |it: &Bucket<'_>| over_limit(it).filter(|_| !(is_accepted && settings.accepts(it.name)));
-    let replaced = buckets.iter().filter(|it| refusal(it).is_some()).map(|it| it.extent.replaced).sum();
-    let refused: Vec<(&str, String)> =
-        buckets.iter().filter_map(|it| Some((it.name, refusal(it)?))).collect();
+    let extents: Vec<_> = buckets.iter().map(|it| (it.name, it.extent)).collect();
+    let Judgement { refused, replaced, is_another_site } = settings.limits.judge(&extents);
     let names: Vec<&str> = refused.iter().map(|it| it.0).collect();
-    if !is_accepted && plan::is_another_site(buckets.iter().map(|it| it.extent)) {
+    if is_another_site {
         let message = format!(
             "The site has none of the buckets that were copied ({}), or only new ones with their names, so nothing was changed. If it is a new \
              site, it can be restored from the copy. If another site writes there, choose another directory in rclone.conf.",
@@ -236,13 +193,6 @@ impl Bucket<'_> {
             self.new.count(),
             self.replaced.count()
         )
-    }
-}
-
-fn log(bucket: &str, what: &str, keys: &[impl AsRef<str>]) {
-    keys.iter().take(LOGGED).for_each(|key| say(format_args!("{bucket}: {what}: {}", key.as_ref())));
-    if keys.len() > LOGGED {
-        say(format_args!("{bucket}: {what}, and {} more", keys.len() - LOGGED));
     }
 }
 
@@ -362,106 +312,8 @@ impl Run<'_> {
                 .objects(|key, stamp, _| table.entry(key.into()).or_default().copy = stamp)?;
         }
         log(name, "skipped directory marker", &markers);
-        self.check(name, &table)
-    }
-
-    /// Compares a sample, records the run, and reports the keys that the copy lacks.
-    fn check(&self, name: &str, table: &Table) -> Result<()> {
-        let (rclone, from, to) = (self.rclone, self.rclone.site(name), layout::current(name));
-        // Keys that differed are checked again, so that another sample cannot hide them.
-        let earlier = format!("copy:damaged/{name}");
-        let mut sample: BTreeSet<String> = if self.layout.damaged.contains(name) {
-            rclone.read(&earlier)?.all()?.into_iter().collect()
-        } else {
-            BTreeSet::new()
-        };
-        let copied = table
-            .iter()
-            .filter(|(key, row)| row.copy.is_some() && plan::can_be_copied(key))
-            .map(|it| it.0.to_string());
-        sample.extend(copied.sample(&mut rand::rng(), self.settings.sample_size.get().min(table.len())));
-        let keys = Lines::of(&sample)?;
-        let ((of_site, _), (of_copy, _)) = (rclone.sums(&from, &keys)?, rclone.sums(&to, &keys)?);
-        let agreed = |key: &str| of_site.get(key).copied().filter(|sum| of_copy.get(key) == Some(sum));
-
-        // A key that a client has written or deleted during the run is neither skipped nor damaged, and the next run compares it.
-        let is_open = |key: &str, row: &plan::Row| {
-            row.site.is_some()
-                && (row.finding(key) != Finding::Settled || sample.contains(key) && agreed(key).is_none())
-        };
-        let open = Lines::of(
-            table.iter().filter(|(key, row)| plan::can_be_copied(key) && is_open(key, row)).map(|it| it.0),
-        )?;
-        // An object that was uploaded in parts has no sum in the listing.
-        let is_large = |row: &plan::Row| row.site.is_some_and(|it| it.size >= SMALLEST_PART);
-        let large = Lines::of(
-            table
-                .iter()
-                .filter(|(key, row)| row.finding(key) == Finding::Undecided && is_large(row))
-                .map(|it| it.0),
-        )?;
-        let ((of_large, _), mut stable) = (rclone.sums(&from, &large)?, BTreeMap::new());
-        if open.count() > 0 {
-            let again = rclone.list(&from, Some(&open), true)?.or("it cannot be listed")?;
-            again.objects(|key, stamp, md5| {
-                stable.extend(
-                    table
-                        .get_key_value(key)
-                        .filter(|it| stamp.is_some() && it.1.site == stamp)
-                        .map(|it| (&**it.0, md5)),
-                );
-            })?;
-        }
-        let recorded = |key: &str, row: &plan::Row| {
-            let copy = row.copy.filter(|_| plan::can_be_copied(key))?;
-            let (site_time, md5) = match (row.finding(key), stable.get(key), row.site) {
-                (Finding::Settled, _, Some(site)) => {
-                    (site.time, row.recorded.and_then(|it| it.md5).or_else(|| agreed(key)))
-                }
-                (Finding::Undecided, Some(md5), Some(site)) => {
-                    (site.time, agreed(key).or(of_large.get(key).copied()).or(*md5))
-                }
-                _ => (0, None),
-            };
-            Some(Recorded { site_time, copy_time: copy.time, size: copy.size, md5 })
-        };
-        layout::write_run(
-            rclone,
-            &self.name,
-            name,
-            table.iter().filter_map(|(key, row)| Some((&**key, recorded(key, row)?))),
-        )?;
-
-        let is_skipped = |key: &str, row: &plan::Row| {
-            row.site.is_some()
-                && (!plan::can_be_copied(key) || row.copy.is_none() && stable.contains_key(key))
-        };
-        let skipped: Vec<&str> =
-            table.iter().filter(|(key, row)| is_skipped(key, row)).map(|it| &**it.0).collect();
-        let damaged: Vec<&String> =
-            sample.iter().filter(|key| stable.contains_key(key.as_str()) && agreed(key).is_none()).collect();
-        log(name, "skipped", &skipped);
-        log(name, "damaged", &damaged);
-        if let Some(first) = damaged.first() {
-            rclone.write(&earlier, Lines::of(&damaged)?.path())?;
-            return Err(Stop::refused(format!(
-                "{} of {} differ from their copy or cannot be read, such as {first:?}. Run again. If they stay damaged and the site has the right \
-                 content, delete them from {to}.",
-                damaged.len(),
-                count(sample.len(), "sampled key")
-            )));
-        }
-        if self.layout.damaged.contains(name) {
-            rclone.delete("copy:damaged", &Lines::of([name])?)?;
-        }
-        let most = self.settings.max_skipped_keys;
-        match skipped.first().filter(|_| skipped.len() > most) {
-            None => Ok(()),
-            Some(first) => Err(Stop::refused(format!(
-                "rclone cannot copy {} of its keys, such as {first:?}, and at most {most} may be skipped. Rename them, or raise maxSkippedKeys \
-                 (--max-skipped-keys).",
-                skipped.len()
-            ))),
-        }
+        let (sample_size, most_skipped) = (self.settings.sample_size.get(), self.settings.max_skipped_keys);
+        Check { rclone, layout: self.layout, run: &self.name, sample_size, most_skipped }
+            .perform(name, &table)
     }
 }

@@ -71,7 +71,7 @@ pub(super) fn rclone(args: &Args, needs_site: bool) -> Result<Rclone> {
     let site = if key.is_some() { GENERATED } else { "site" };
     let mut rclone =
         Rclone::new(&args.rclone, private.as_ref().map_or(&*args.config, NamedTempFile::path), site);
-    rclone.private = private;
+    (rclone.private, rclone.unnamed) = (private, args.bucket_id.clone());
     let remotes = rclone.remotes()?;
     check(&remotes, needs_site.then_some(site), is_in_pod)
         .map_err(|why| Stop::refused(format!("{why}. Correct rclone.conf.")))?;

@@ -8,9 +8,10 @@ use jiff::Timestamp;
 use rstest::rstest;
 use serde_json::json;
 
+use super::check::Evidence;
 use super::layout::{Entries, Layout, Recorded};
 use super::permit::Permits;
-use super::plan::{Extent, Finding, Origin, Row, can_be_copied, is_another_site};
+use super::plan::{Extent, Finding, Limits, Origin, Row, can_be_copied, is_another_site};
 use super::rclone::{Lines, Stamp, encoded};
 use super::{Command, rehearse, setup};
 
@@ -221,4 +222,47 @@ fn the_words_of_a_restore_target_parse_back() {
         let Command::Restore { target, .. } = args.command else { unreachable!() };
         assert_eq!(format!("{target:?}"), format!("{given:?}"));
     }
+}
+
+#[rstest]
+#[case::nothing_accepted("", "a b", 70, true)]
+#[case::one("--accept=a", "b", 30, false)]
+#[case::all("--accept=* --accept-at-most=70", "", 0, false)]
+#[case::more_than_was_refused("--accept=a --accept-at-most=39", "a b", 70, true)]
+#[case::another_bucket("--accept=c", "a b", 70, true)]
+fn an_acceptance_covers_only_what_was_refused(
+    #[case] flags: &str,
+    #[case] refused: &str,
+    #[case] replaced: usize,
+    #[case] is_another: bool,
+) {
+    #[derive(clap::Parser)]
+    struct Flags {
+        #[command(flatten)]
+        limits: Limits,
+    }
+    let limits = Flags::parse_from(["run"].into_iter().chain(flags.split_whitespace())).limits;
+    let extent = |replaced| Extent { origin: Origin::Other, existing: 100, replaced };
+    let judged = limits.judge(&[("a", extent(40)), ("b", extent(30))]);
+    let names: Vec<&str> = judged.refused.iter().map(|it| it.0).collect();
+    assert_eq!((&*names.join(" "), judged.replaced, judged.is_another_site), (refused, replaced, is_another));
+}
+
+#[test]
+fn only_a_key_that_no_client_has_touched_is_recorded_skipped_or_damaged() {
+    let stamp = |size: u64| Some(Stamp { time: 7, size });
+    let [copied, missing, shorter] =
+        [stamp(5), None, stamp(4)].map(|copy| Row { site: stamp(5), copy, recorded: None });
+    let mut evidence = Evidence { sample: [("a".to_owned(), None)].into(), ..Evidence::default() };
+    for (site_time, md5, is_stable) in [(0, None, false), (7, Some([1; 16]), true)] {
+        assert_eq!(evidence.recorded("a", &copied), Some(Recorded { site_time, copy_time: 7, size: 5, md5 }));
+        assert_eq!(
+            [copied, missing, shorter].map(|row| evidence.is_skipped("a", &row)),
+            [false, is_stable, is_stable]
+        );
+        assert_eq!(!evidence.damaged().is_empty(), is_stable);
+        assert_eq!(evidence.recorded("a", &shorter).unwrap().site_time, 0);
+        evidence.stable.insert("a".to_owned(), Some([1; 16]));
+    }
+    assert!(evidence.is_skipped("a//b", &missing) && evidence.recorded("a", &missing).is_none());
 }

@@ -24,6 +24,8 @@ use crate::steps::{Result, WITHIN, eventually};
 
 /// The volumes of the rebuilt source.
 const THIRD: &str = "third";
+/// Those for a copy on a claim.
+const FOURTH: &str = "fourth";
 /// A key that a shell, a filter or a list of options would interpret.
 const AWKWARD: &str = "-rf $(id) `id` \"it's\" *[a]{b,c}\\;";
 /// The last two differ only in their Unicode normalization.
@@ -44,6 +46,8 @@ pub(crate) fn suite() -> Suite {
         test!(Soak, keys_that_are_no_file_paths_are_reported),
         test!(Soak, a_new_bucket_is_copied_and_a_vanished_one_is_refused),
         test!(Soak, a_damaged_copy_fails_the_rehearsal_and_every_run_and_only_a_successful_run_prunes),
+        test!(Soak, a_full_destination_and_a_client_that_writes_during_a_restore_lose_nothing),
+        test!(Soak, a_bucket_without_a_global_alias_is_copied_to_a_claim_and_restored),
         test!(Soak, a_copy_of_the_last_release_is_continued_and_restored),
         test!(Soak, nothing_is_copied_after_a_loss_of_metadata_even_if_no_operator_reports_it),
         test!(Soak, a_destroyed_site_is_rebuilt_and_restored_and_its_schedule_continues_the_copy),
@@ -110,7 +114,7 @@ async fn empty_the_source(it: &Fixture) -> Result<()> {
 
 async fn a_site_is_copied_rehearsed_and_restored(bed: Arc<Bed>) -> TestResult {
     let (names, disks) =
-        (["kn-1", "kn-2"].map(str::to_owned), [FIRST, SECOND, THIRD].map(claims::disks).concat());
+        (["kn-1", "kn-2"].map(str::to_owned), [FIRST, SECOND, THIRD, FOURTH].map(claims::disks).concat());
     let setup = Setup { domain: "cluster.local", has_busybox: false, has_rclone: true };
     NODES
         .get_or_try_init(|| Kubelets::start_with(bed.clone(), &names, &disks, assets::GARAGE, setup))
@@ -366,6 +370,93 @@ async fn a_damaged_copy_fails_the_rehearsal_and_every_run_and_only_a_successful_
     it.run(SUCCEEDED, "documents: 1 new").await?;
     assert_eq!(left().await?, [0, 1, 2], "of what has expired, only the last list of documents stays");
     it.copy(&["rehearse"], SUCCEEDED, "all match").await?;
+    hand_on(it).await
+}
+
+async fn a_full_destination_and_a_client_that_writes_during_a_restore_lose_nothing(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let mut it = resume().await?;
+    let standalone =
+        |words: &str| format!("garage-holdfast copy {words} --site objects/site-a 2>&1 || echo code $?");
+    let quota = async |size: serde_json::Value| {
+        let patch = json!({"spec": {"quotas": {"maxSize": size}}});
+        sites::destination(&bed).kubectl(&format!("patch garagebucket copies --type=merge -p {patch}")).await
+    };
+    let is_full = async |wanted: bool| {
+        let refused = it
+            .shell("echo test | rclone --config rclone.conf --retries 1 rcat destination:copies/probe-$$")
+            .await
+            .is_err();
+        if refused == wanted { Ok(()) } else { Err("not yet".into()) }
+    };
+    let before = it.stored().await?;
+    it.client.put("documents/too-much", "text".into()).await?;
+    quota(json!("1Ki")).await?;
+    eventually("the destination is full", || is_full(true)).await?;
+    let output = it.shell(&standalone("run")).await?;
+    assert!(output.contains("quota is reached") && output.ends_with("code 1\n"), "{output}");
+    assert_eq!(it.stored().await?, before);
+    quota(json!(null)).await?;
+    eventually("the destination has space", || is_full(false)).await?;
+    it.client.delete("documents/too-much").await?;
+
+    let original = it.objects["a"].clone();
+    it.put("a", 8).await?;
+    let plan = it
+        .shell("garage-holdfast copy restore --bucket documents --dry-run --report plan >/dev/null; cat plan")
+        .await?;
+    let newest = &serde_json::from_str::<serde_json::Value>(&plan)?["overwrites"]["newest"];
+
+    it.put("small", 9).await?;
+    let output =
+        it.shell(&standalone(&format!("restore --bucket documents --confirmed-until {newest}"))).await?;
+    assert!(
+        output.contains("\"small\" in bucket documents was written after the plan")
+            && output.ends_with("code 3\n"),
+        "{output}"
+    );
+
+    it.objects.insert("a".to_owned(), original);
+    it.expect(BUCKET, &it.objects).await?;
+    hand_on(it).await
+}
+
+async fn a_bucket_without_a_global_alias_is_copied_to_a_claim_and_restored(bed: Arc<Bed>) -> TestResult {
+    let it = resume().await?;
+    // A bucket that a client creates has only an alias of that client's key.
+    it.admin
+        .kubectl(r#"patch garagekey writer --type=merge -p {"spec":{"permissions":{"createBucket":true}}}"#)
+        .await?;
+    eventually("the client creates a bucket", async || {
+        it.rclone("mkdir site,no_check_bucket=false:own").await
+    })
+    .await?;
+    it.client.put("own/key", "text".into()).await?;
+    let id = it.await_value("garagekey site-a-copy", ".status.unnamedBucketIds[*]").await?;
+
+    bed.apply(&claims::manifest_of("kn-2", FOURTH, FOURTH, [("metadata", 1), ("data", 5)])?).await?;
+    let spec = json!({"storageClassName": FOURTH, "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}});
+    bed.apply(&json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "nas", "namespace": "objects"}, "spec": spec}).to_string()).await?;
+    bed.apply(&it.manifest.replace("destination:copies/site-a", "/destination/site-a")).await?;
+    // A file system cannot have both `a` and `a/b`.
+    let skip = |skip: serde_json::Value| json!({BUCKET: {"skip": skip}, "earlier": {"skip": skip}, "last-good": {"skip": skip}});
+    it.configure(json!({"claimName": "nas", "buckets": skip(json!(true))})).await?;
+    it.run(SUCCEEDED, &format!("{id}: 1 new")).await?;
+    it.client.delete("own/key").await?;
+    it.copy(&["restore", "--bucket", &id], SUCCEEDED, "1 object restored").await?;
+    it.client.expect("own/key", &"text".into()).await?;
+
+    it.client.delete("own/key").await?;
+    it.rclone("rmdir site,no_check_bucket=false:own").await?;
+    eventually("the key has forgotten the bucket", async || {
+        let left =
+            it.admin.kubectl("get garagekey site-a-copy -o jsonpath={.status.unnamedBucketIds}").await?;
+        if left.is_empty() { Ok(()) } else { Err(left.into()) }
+    })
+    .await?;
+    it.configure(json!({"claimName": null, "buckets": skip(json!(null))})).await?;
+    bed.apply(&it.manifest).await?;
     hand_on(it).await
 }
 

@@ -518,6 +518,11 @@ spec:
                 - name
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              unnamedBucketIds:
+                description: The IDs of those that have no global alias, at most 1,001. S3 does not list them, so an off-site copy needs these.
+                items:
+                  type: string
+                type: array
             type: object
             x-kubernetes-preserve-unknown-fields: true
         required:

@@ -13,6 +13,11 @@ pub const COMMAND: &str = "copy";
 /// The schedule of a site that names none.
 pub const SCHEDULE: &str = "0 3 * * *";
 
+/// For how many days deleted and overwritten objects are kept by default.
+pub const KEEP_DAYS: u16 = 30;
+/// The most buckets without a global alias. Their IDs must fit into one variable.
+pub const MOST_UNNAMED: usize = 1000;
+
 /// The variables with which the operator configures that subcommand.
 pub mod variable {
     /// The path of rclone.
@@ -27,6 +32,8 @@ pub mod variable {
     pub const PERMIT: &str = "HOLDFAST_COPY_PERMIT";
     /// The file for the [`super::Report`].
     pub const REPORT: &str = "HOLDFAST_COPY_REPORT";
+    /// The IDs of the buckets without a global alias, separated by commas.
+    pub const UNNAMED: &str = "HOLDFAST_COPY_BUCKET_IDS";
     /// The directory in memory for files with credentials.
     pub const PRIVATE: &str = "HOLDFAST_COPY_PRIVATE";
 }

@@ -1059,7 +1059,7 @@ table! {
             "The first copy has not ended yet, or the site has no bucket."
             "Wait: " ("copy run" ImpliedSite) " follows the run, or starts one.";
         Restoring Unknown Working
-            "A restore is running. No copy runs meanwhile."
+            "A restore is running, or the run that follows it. No copy runs during a restore."
             "Wait. To follow the restore, repeat its command.";
         Refused False Act
             "The last run would have deleted or overwritten too much, or has found a mistake in the setup, or a damaged object."

@@ -15,7 +15,7 @@ use std::time::Duration;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::cluster::ACCEPT_COPY;
 use holdfast_crds::names::annotation::workload::COPY_SETTINGS;
-use holdfast_crds::operations::off_site::{self, OffSiteCopy, Outcome, Task};
+use holdfast_crds::operations::off_site::{self, MOST_UNNAMED, OffSiteCopy, Outcome, Task};
 use holdfast_crds::operations::schedule::Cadence;
 use holdfast_crds::reports::conditions::{Condition, CopyReason};
 use holdfast_crds::reports::status::Time;
@@ -128,7 +128,13 @@ pub(crate) fn plan(
         Ok(cadence) => cadence,
         Err(invalid) => return not_run(record, &invalid.to_string()),
     };
-    let wanted = objects::cron_job(cluster, &id, spec, image);
+    let key = found.keys.iter().find(|it| name_of(it) == off_site::name(&id.name));
+    let unnamed = key.and_then(|it| it["status"]["unnamedBucketIds"].as_array()).into_iter().flatten();
+    let unnamed: Vec<&str> = unnamed.filter_map(Value::as_str).collect();
+    let is_too_many = (unnamed.len() > MOST_UNNAMED).then(|| {
+        format!("more than {MOST_UNNAMED} buckets have no global alias, so some are not copied; give them one with `garage bucket alias`")
+    });
+    let wanted = objects::cron_job(cluster, &id, spec, image, &unnamed);
     let mut actions = match own_objects(&id, &wanted, found, &open) {
         Ok(actions) => actions,
         Err(why) => return not_run(record, &why),
@@ -165,6 +171,7 @@ pub(crate) fn plan(
         obstacle: found
             .refusal
             .clone()
+            .or(is_too_many)
             .or_else(|| open.iter().filter(|it| it.task != Task::Query).find_map(|it| it.obstacle(now))),
         restore: restore.map(|it| it.job.name_any()),
         waits: permits.waits.or(waits_for_key.clone()),

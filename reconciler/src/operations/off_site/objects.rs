@@ -7,6 +7,7 @@ use holdfast_crds::names::{ClusterId, h16, label};
 use holdfast_crds::operations::off_site::{self, Acceptance, COMMAND, DESTINATION, SCHEDULE, Task, variable};
 use holdfast_crds::resources::spec::OffSiteCopySpec;
 use holdfast_crds::resources::v1beta2::GarageCluster;
+use holdfast_crds::text::argument::literal;
 use serde_json::{Value, json};
 
 use crate::act::{Kind, Object};
@@ -22,9 +23,9 @@ const KEY: &str = "key";
 const DEADLINE: i64 = 23 * 3600;
 const WEEK: i64 = 7 * 86_400;
 
-/// Kubernetes expands `$(NAME)` in arguments, and turns `$$` into `$`.
+/// The arguments of the container, for these words after `copy`.
 pub fn escaped(words: Vec<String>) -> Vec<Value> {
-    [COMMAND.to_owned()].into_iter().chain(words).map(|word| word.replace('$', "$$").into()).collect()
+    [COMMAND.to_owned()].into_iter().chain(words).map(|word| literal(&word).into()).collect()
 }
 
 /// The arguments of a run.
@@ -65,7 +66,13 @@ pub(super) fn key(id: &ClusterId, name: &str, may_write: bool) -> Object {
     Object::new(Kind::GarageKey, json!({"metadata": metadata(id, name), "spec": spec}))
 }
 
-fn pod(cluster: &GarageCluster, id: &ClusterId, spec: &OffSiteCopySpec, own_image: &str) -> Value {
+fn pod(
+    cluster: &GarageCluster,
+    id: &ClusterId,
+    spec: &OffSiteCopySpec,
+    own_image: &str,
+    unnamed: &[&str],
+) -> Value {
     let given = json!(spec);
     let or = |field: &str, default: Value| given.get(field).cloned().unwrap_or(default);
     let resources =
@@ -101,6 +108,7 @@ fn pod(cluster: &GarageCluster, id: &ClusterId, spec: &OffSiteCopySpec, own_imag
     ];
     // `amount` counts billionths. The other half is for the lists of keys.
     let own = own.into_iter().chain(limit.map(|it| ("GOMEMLIMIT", (it / 2_000_000_000).to_string())));
+    let own = own.chain((!unnamed.is_empty()).then(|| (variable::UNNAMED, literal(&unnamed.join(",")))));
     let own = own.filter(|(name, _)| spec.env.iter().all(|it| it.name != *name));
     let env: Vec<Value> = own
         .map(|(name, value)| json!({"name": name, "value": value}))
@@ -150,14 +158,16 @@ fn pod(cluster: &GarageCluster, id: &ClusterId, spec: &OffSiteCopySpec, own_imag
     })
 }
 
-/// The CronJob. It and its Jobs have a digest of the Pod's settings as an annotation.
+/// The CronJob. It and its Jobs have a digest of the Pod's settings as an annotation. `unnamed` are the IDs of the buckets without a
+/// global alias.
 pub(super) fn cron_job(
     cluster: &GarageCluster,
     id: &ClusterId,
     spec: &OffSiteCopySpec,
     own_image: &str,
+    unnamed: &[&str],
 ) -> Object {
-    let pod = pod(cluster, id, spec, own_image);
+    let pod = pod(cluster, id, spec, own_image, unnamed);
     let settings = json!({COPY_SETTINGS: h16(&pod.to_string())});
     let written =
         |text: &Option<String>| text.as_deref().map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned);

@@ -88,10 +88,15 @@ pub(super) fn condition(
     if let Some(end) = failure(&record.restore).filter(|it| Some(it.at) > record.copied_at) {
         return Condition::no(Reason::RestoreFailed, said(&end));
     }
-    // A restore has answered that refusal, and the next run is about to begin.
-    if let Some(end) =
-        failure(&record.run).filter(|run| record.restore.as_ref().is_none_or(|it| it.at < run.at))
-    {
+    if let Some(end) = failure(&record.run) {
+        let is_restored =
+            record.restore.as_ref().is_some_and(|it| it.at >= end.at && it.report.outcome == Outcome::Done);
+        if is_restored && !state.is_suspended && state.waits.is_none() {
+            return Condition::unknown(
+                Reason::Restoring,
+                format!("a restore has ended, and a run follows it; {record}"),
+            );
+        }
         let accept = record.code.as_ref().map_or_default(|code| {
             format!(" To accept it, run `kubectl holdfast copy accept {site}`, or set the annotation {ACCEPT_COPY} to {code}.")
         });

@@ -411,3 +411,33 @@ fn removing_the_setting_deletes_the_objects_and_then_the_record() {
 fn kubernetes_expands_no_variable_in_an_argument() {
     assert_eq!(json!(escaped(vec!["--key=$(HOME)$$".to_owned()])), json!(["copy", "--key=$$(HOME)$$$$"]));
 }
+
+#[rstest]
+#[case::a_run_follows(false, CopyReason::Restoring)]
+#[case::none_follows(true, CopyReason::Refused)]
+fn a_restore_does_not_make_a_refused_copy_current(#[case] suspend: bool, #[case] reason: CopyReason) {
+    let (mut world, first) = World::begun();
+    world.succeed(&first);
+    world.change(&json!({"spec": {"offSiteCopy": {"suspend": true}}}));
+    let run = world.add(Task::Copy);
+    world.refuse(&run);
+    world.step();
+    let restore = world.add(Task::Restore);
+    world.succeed(&restore);
+    world.change(&json!({"spec": {"offSiteCopy": {"suspend": suspend}}}));
+    world.step();
+    world.reports(reason, "the last good copy");
+}
+
+#[test]
+fn the_jobs_get_the_buckets_that_s3_does_not_list() {
+    let mut world = World::new();
+    world.step();
+    world.found.cron_job = None;
+    world.found.keys[0]["status"] = json!({"unnamedBucketIds": ["ab", "cd"]});
+    world.step();
+    assert!(world.found.cron_job.as_ref().unwrap().to_string().contains(r#""value":"ab,cd""#));
+    world.found.keys[0]["status"] = json!({"unnamedBucketIds": vec!["ab"; 1001]});
+    world.step();
+    world.reports(CopyReason::NotRun, "no global alias");
+}

@@ -5,6 +5,7 @@ use std::path::Path;
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::storage::claims::METADATA_MOUNT;
 use holdfast_crds::storage::start::{AUTHORITIES_FILE, CHECK_DISKS, LIST_FILE, TASK_FORMAT};
+use holdfast_crds::text::argument::literal;
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde_json::{Value, json};
 
@@ -95,7 +96,7 @@ pub(super) fn add(
         mounts.push(entry);
         disks.push(path.into());
     }
-    args.extend(own_snapshots.map(|it| json!(format!("--snapshots={}", it.display()).replace('$', "$$"))));
+    args.extend(own_snapshots.map(|it| json!(literal(&format!("--snapshots={}", it.display())))));
     args.extend([json!("--"), json!(METADATA_MOUNT)].into_iter().chain(disks));
     container["name"] = CHECK_DISKS.into();
     container["args"] = args.into();

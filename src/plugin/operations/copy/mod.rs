@@ -187,7 +187,7 @@ impl<'a> Site<'a> {
         print(&format!("The last run said: {}\n", last.message))?;
         if !yes {
             let buckets = accepted.buckets.join(", ");
-            let days = self.spec.keep_days.unwrap_or(30);
+            let days = self.spec.keep_days.unwrap_or(off_site::KEEP_DAYS.into());
             request::ask(&match buckets.as_str() {
                 "" => "This site takes the copy over. The other site can no longer write to it.".to_owned(),
                 _ => format!(

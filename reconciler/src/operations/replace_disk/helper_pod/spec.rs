@@ -1,6 +1,7 @@
 //! H49: what the Pods that work on a member's disks have in common. They fit wherever the member's own Pod does.
 
 use holdfast_crds::storage::start::{CHECK_DISKS, TASK_FORMAT};
+use holdfast_crds::text::argument::literal;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use serde_json::{Value, json};
 
@@ -107,8 +108,7 @@ pub fn assign(spec: &mut Value, task: &Task) {
     } else {
         ("command", script::command(task, "/dev/termination-log"))
     };
-    // Kubernetes expands `$(NAME)`, and turns `$$` into `$`.
-    container[field] = words.iter().map(|word| word.replace('$', "$$")).collect();
+    container[field] = words.iter().map(|word| literal(word)).collect();
 }
 
 /// The Pod with this spec.
