@@ -304,7 +304,7 @@ async fn keys_that_are_no_file_paths_are_reported(_: Arc<Bed>) -> TestResult {
     for key in dots {
         it.rclone(&format!("{call}/deletefile fs={raw} remote={key}")).await?;
     }
-    for key in slashes {
+    for key in slashes.into_iter().chain(["marker/"]) {
         it.delete(key).await?;
     }
     assert!(it.copy_of("x/y").await? == it.objects["x/y"], "x//y has replaced x/y");
