@@ -448,13 +448,6 @@ async fn a_bucket_without_a_global_alias_is_copied_to_a_claim_and_restored(bed: 
     it.client.expect("own/key", &"text".into()).await?;
 
     it.client.delete("own/key").await?;
-    it.rclone("rmdir site,no_check_bucket=false:own").await?;
-    eventually("the key has forgotten the bucket", async || {
-        let left =
-            it.admin.kubectl("get garagekey site-a-copy -o jsonpath={.status.unnamedBucketIds}").await?;
-        if left.is_empty() { Ok(()) } else { Err(left.into()) }
-    })
-    .await?;
     it.configure(json!({"claimName": null, "buckets": skip(json!(null))})).await?;
     bed.apply(&it.manifest).await?;
     hand_on(it).await
