@@ -207,7 +207,7 @@ impl Rule {
             Self::V30 => "a removal must leave a site with enough nodes, zones and free space",
             Self::V31 => "a removal runs alone",
             Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
-            Self::V33 => "proofs need one valid interval or schedule",
+            Self::V33 => "a schedule or an interval must be valid",
             Self::V34 => "the replication factor is raised alone, on a site that can take it",
             Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
             Self::V36 => "a disk replacement runs to its end as it was requested",

@@ -12,7 +12,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use tempfile::NamedTempFile;
 
-use super::rclone::{Ended, Lines, Md5, Rclone, md5};
+use super::rclone::{Ended, Lines, Md5, PARTIAL, Rclone, md5};
 use super::{Result, Stop, say};
 
 const RUN: &str = "%Y%m%dT%H%M%SZ";
@@ -86,7 +86,7 @@ impl Layout {
             .or("The destination cannot be read; check its address and its credentials in rclone.conf")?
             .all()?;
         let has = |name: &str| top.iter().any(|it| it == name);
-        match top.first() {
+        match top.iter().find(|it| !it.ends_with(PARTIAL)) {
             None => return Ok(Self::default()),
             Some(first) if !has("site") => {
                 return Err(Stop::refused(format!(
@@ -104,7 +104,8 @@ impl Layout {
                 return Ok(Vec::new());
             }
             let listed = rclone.call(&[&["lsf", "--dir-slash=false"], words].concat(), None, &[&path])?;
-            listed.or_empty().or(format_args!("{path} cannot be listed"))?.all()
+            let all = listed.or_empty().or(format_args!("{path} cannot be listed"))?.all()?;
+            Ok(all.into_iter().filter(|it| !it.ends_with(PARTIAL)).collect())
         };
         let entries = |directory: &str, words: &[&str]| -> Result<Entries> {
             let all = names(directory, &[&["-R"], words].concat())?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::text::units::count;
 
 use super::layout::{Layout, Recorded, time_of};
-use super::rclone::Stamp;
+use super::rclone::{PARTIAL, Stamp};
 
 /// What is known of one key.
 #[derive(Debug, Clone, Copy, Default)]
@@ -32,9 +32,12 @@ pub(super) enum Finding {
     Ignored,
 }
 
-/// rclone cannot restore a key with an empty segment, a segment of dots, which it lists in full width, or its escape character.
+/// rclone cannot restore a key with an empty segment, a segment of dots, which it lists in full width, or its escape character. A
+/// partial file is no object.
 pub(super) fn can_be_copied(key: &str) -> bool {
-    !key.contains("‛‛") && key.split('/').all(|segment| !["", "．", "．．"].contains(&segment))
+    !key.contains("‛‛")
+        && !key.ends_with(PARTIAL)
+        && key.split('/').all(|segment| !["", "．", "．．"].contains(&segment))
 }
 
 impl Row {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use holdfast_crds::reports::conditions::cut;
 use serde::Deserialize;
@@ -21,7 +22,10 @@ pub(super) type Md5 = [u8; 16];
 const NO_DIRECTORY: i32 = 3;
 /// Up to so many keys are asked for one by one, instead of in a listing.
 const FEW: usize = 1000;
-const VARIABLES: [(&str, &str); 6] = [
+/// Ends the name of a file while rclone writes it, on a destination where that is not atomic. A run that is stopped leaves such files.
+pub(super) const PARTIAL: &str = ".holdfast-part";
+const VARIABLES: [(&str, &str); 7] = [
+    ("RCLONE_PARTIAL_SUFFIX", PARTIAL),
     ("RCLONE_METADATA", "true"),
     ("RCLONE_NO_UNICODE_NORMALIZATION", "true"),
     // With a wrong password, the copy would otherwise look empty.
@@ -31,6 +35,8 @@ const VARIABLES: [(&str, &str); 6] = [
     ("RCLONE_USE_JSON_LOG", "true"),
     ("RCLONE_ASK_PASSWORD", "false"),
 ];
+/// A call that takes less time prints no progress.
+const QUIET: Duration = Duration::from_secs(10);
 const PROGRESS: [&str; 3] = ["--stats=30s", "--stats-one-line", "--stats-log-level=NOTICE"];
 
 /// When a server stored an object, in nanoseconds, and its size.
@@ -212,14 +218,14 @@ impl Rclone {
         let mut child = command.arg("--").args(paths).spawn().map_err(|error| self.not_started(&error))?;
         let is_verbose =
             ["RCLONE_VERBOSE", "RCLONE_LOG_LEVEL"].iter().any(|it| std::env::var_os(it).is_some());
-        let (mut first_error, mut last) = (None, String::new());
+        let (begun, mut first_error, mut last) = (Instant::now(), None, String::new());
         for line in child.stderr.take().into_iter().flat_map(|it| BufReader::new(it).split(b'\n')) {
             let line = String::from_utf8_lossy(&line?).into_owned();
             let Logged { level, msg, object, stats } =
                 serde_json::from_str(&line).unwrap_or(Logged { msg: line, ..Logged::default() });
             let text = self.redacted(&if object.is_empty() { msg } else { format!("{object}: {msg}") });
             let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-            if is_verbose || stats.is_some() && words.contains(&PROGRESS[0]) {
+            if is_verbose || stats.is_some() && words.contains(&PROGRESS[0]) && begun.elapsed() >= QUIET {
                 say(format_args!("  rclone: {text}"));
             }
             if level == "error" {
@@ -283,8 +289,10 @@ impl Rclone {
 
     /// Downloads these objects. One that cannot be read has no sum, and the first cause comes with the sums.
     pub(super) fn sums(&self, path: &str, keys: &Lines) -> Result<(BTreeMap<String, Md5>, Option<String>)> {
-        let (ended, mut sums) =
-            (self.with_keys(&["hashsum", "md5", "--download"], keys, &[path])?, BTreeMap::new());
+        let (ended, mut sums) = (
+            self.with_keys(&[&["hashsum", "md5", "--download"], &PROGRESS[..]].concat(), keys, &[path])?,
+            BTreeMap::new(),
+        );
         ended.output.each(|line| {
             sums.extend(line.split_once("  ").and_then(|(sum, key)| Some((key.to_owned(), md5(sum)?))));
         })?;

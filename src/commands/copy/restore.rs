@@ -171,6 +171,12 @@ impl<'a> Plan<'a> {
             overwritten.len(),
             decimal_size(bytes)
         ));
+        state
+            .objects
+            .keys()
+            .filter(|key| !overwritten.contains(*key))
+            .take(SHOWN)
+            .for_each(|key| say(format_args!("{to}: adds {key}")));
         overwritten.iter().take(SHOWN).for_each(|key| say(format_args!("{to}: overwrites {key}")));
         Ok(Self { from, to, state, overwritten, newest, unconfirmed })
     }
@@ -264,7 +270,7 @@ pub(super) fn perform(
     if plans.is_empty() {
         let nothing = || {
             format!(
-                "The copy has no such object. Its buckets are: {}. `copy runs` lists its runs.",
+                "The copy has no such bucket, run or object. Its buckets are: {}. `copy runs` lists its runs.",
                 list::some_of(&layout.buckets, 20)
             )
         };

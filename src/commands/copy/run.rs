@@ -11,7 +11,7 @@ use super::check::{Check, log};
 use super::layout::{self, Layout};
 use super::permit::Permits;
 use super::plan::{Extent, Finding, Judgement, Limits, Origin, Table};
-use super::rclone::{Lines, Rclone};
+use super::rclone::{Lines, PARTIAL, Rclone};
 use super::{Result, Stop, say};
 
 /// The most buckets in a report.
@@ -53,6 +53,8 @@ struct Bucket<'a> {
     deleted: Lines,
     /// The changed and the deleted ones.
     replaced: Lines,
+    /// The files that a run which was stopped has left.
+    partial: Lines,
 }
 
 struct Listings {
@@ -261,6 +263,9 @@ impl Run<'_> {
             written: with_changed(&[Finding::New, Finding::Changed])?,
             deleted: Lines::of(found(&[Finding::Deleted]))?,
             replaced,
+            partial: Lines::of(
+                table.iter().filter(|(key, row)| row.copy.is_some() && key.ends_with(PARTIAL)).map(|it| it.0),
+            )?,
             listings,
         })
     }
@@ -279,6 +284,7 @@ impl Run<'_> {
     fn copy(&self, bucket: &Bucket<'_>) -> Result<()> {
         let (rclone, name) = (self.rclone, bucket.name);
         let (from, to) = (rclone.site(name), layout::current(name));
+        rclone.delete(&to, &bucket.partial)?;
         let (unsaved, cause) = self.keep(bucket)?;
         let saved = |keys: &Lines| Lines::of(keys.all()?.into_iter().filter(|key| !unsaved.contains(key)));
         rclone.delete(&to, &saved(&bucket.deleted)?)?;

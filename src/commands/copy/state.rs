@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::layout::{self, Layout};
+use super::plan::can_be_copied;
 use super::rclone::{Lines, Md5, Rclone};
 use super::{Result, Stop};
 
@@ -67,7 +68,7 @@ impl State {
         for (directory, path) in state.directories.iter().enumerate() {
             let is_current = directory + 1 == state.directories.len();
             rclone.stored(path, only.as_ref())?.objects(|key, stamp, _| {
-                if run.map_or(is_current, |_| state.missing.remove(key)) {
+                if run.map_or(is_current && can_be_copied(key), |_| state.missing.remove(key)) {
                     state.objects.insert(
                         key.to_owned(),
                         Stored { directory, size: stamp.map_or(0, |it| it.size), recorded: None },

@@ -47,10 +47,10 @@ fn a_key_is_settled_only_if_both_sides_are_as_recorded() {
 
 #[test]
 fn only_keys_that_rclone_can_restore_are_copied() {
-    for key in ["a", "a/b c", ".a/..b", "-rf $(id)", "a‛␀"] {
+    for key in ["a", "a/b c", ".a/..b", "-rf $(id)", "a‛␀", "a.245e9e52.partial"] {
         assert!(can_be_copied(key), "{key}");
     }
-    for key in ["", "/a", "a/", "a//b", "a/．/b", "．．/a", "a‛‛b"] {
+    for key in ["", "/a", "a/", "a//b", "a/．/b", "．．/a", "a‛‛b", "a.245e9e52.holdfast-part"] {
         assert!(!can_be_copied(key), "{key}");
     }
 }

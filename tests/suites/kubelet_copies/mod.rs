@@ -447,7 +447,28 @@ async fn a_bucket_without_a_global_alias_is_copied_to_a_claim_and_restored(bed: 
     it.copy(&["restore", "--bucket", &id], SUCCEEDED, "1 object restored").await?;
     it.client.expect("own/key", &"text".into()).await?;
 
-    it.client.delete("own/key").await?;
+    // A run that is killed leaves a partial file on a file system.
+    it.client.put("own/large", holdfast_tests::load::content("large", 1 << 20)).await?;
+    let local = "mkdir -p local; sed \"s|destination:copies|$PWD/local|\" rclone.conf >local.conf";
+    let copy = "garage-holdfast copy --config local.conf --site here";
+    let run = format!("{copy} run --skip documents --skip earlier --skip last-good");
+    let partial = "rclone --config local.conf lsf copy:current/own 2>/dev/null | grep holdfast-part";
+    it.shell(&format!("{local}; RCLONE_BWLIMIT=4k setsid {run} >/dev/null 2>&1 & until {partial}; do sleep 1; done; kill -KILL -$!")).await?;
+    assert!(
+        it.shell(&format!("{copy} restore --bucket own 2>&1 || true"))
+            .await?
+            .lines()
+            .all(|line| !line.contains("adds"))
+    );
+    assert!(
+        it.shell(&format!("{run}; if {partial}; then exit 1; fi"))
+            .await?
+            .contains("0 deleted or overwritten, 2 in the copy")
+    );
+
+    for key in ["own/key", "own/large"] {
+        it.client.delete(key).await?;
+    }
     it.configure(json!({"claimName": null, "buckets": skip(json!(null))})).await?;
     bed.apply(&it.manifest).await?;
     hand_on(it).await

@@ -5227,7 +5227,7 @@ spec:
                     description: A PersistentVolumeClaim that is mounted at `/destination`, for a copy on a file system.
                     type: string
                   env:
-                    description: Variables for rclone, such as `RCLONE_BWLIMIT`. Filters are refused.
+                    description: Variables for rclone, such as `RCLONE_BWLIMIT`. A run refuses filters.
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true

@@ -43,7 +43,7 @@ pub struct OffSiteCopySpec {
     pub claim_name: Option<String>,
     /// An image with rclone 1.73 or newer, and a shell. Defaults to `rclone/rclone:1.73.3`.
     pub image: Option<String>,
-    /// Variables for rclone, such as `RCLONE_BWLIMIT`. Filters are refused.
+    /// Variables for rclone, such as `RCLONE_BWLIMIT`. A run refuses filters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::objects")]
     pub env: Vec<EnvVar>,

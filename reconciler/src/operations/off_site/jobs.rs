@@ -115,6 +115,24 @@ impl<'a> Work<'a> {
         Some(Ended { job: name, at, settings: self.settings().to_owned(), report })
     }
 
+    /// What its newest Pod waits for, if that has not started.
+    pub fn waits_for(&self) -> Option<String> {
+        let pod =
+            self.pods.last().filter(|pod| !has_ended(pod) && !runs(pod) && end_of(pod, COMMAND).is_none())?;
+        let mut conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
+        Some(
+            match conditions
+                .find(|it| it.type_ == "PodScheduled" && it.status == "False")
+                .and_then(|it| it.message.as_deref())
+            {
+                Some(why) => {
+                    format!("a Node ({})", quoted(why.split(". preemption:").next().unwrap_or_default()))
+                }
+                None => "its images, or for the Secret of its key, which the operator creates".to_owned(),
+            },
+        )
+    }
+
     /// Why a Job that has not ended does not run, if that needs an administrator.
     pub fn obstacle(&self, now: Time) -> Option<String> {
         let (name, namespace) = (self.job.name_any(), self.job.namespace().unwrap_or_default());
@@ -135,9 +153,9 @@ impl<'a> Work<'a> {
                 container.image
             ));
         }
-        (!runs(pod) && end_of(pod, COMMAND).is_none() && is_late(created(pod))).then(|| {
+        self.waits_for().filter(|_| is_late(created(pod))).map(|what| {
             format!(
-                "the Pod of Job {name} does not start; `kubectl describe -n {namespace} pod {}` shows why",
+                "the Pod of Job {name} waits for {what}; see `kubectl describe -n {namespace} pod {}`",
                 pod.name_any()
             )
         })

@@ -441,3 +441,15 @@ fn the_jobs_get_the_buckets_that_s3_does_not_list() {
     world.step();
     world.reports(CopyReason::NotRun, "no global alias");
 }
+
+#[test]
+fn a_pod_that_gets_no_node_is_reported_with_the_cause() {
+    let (mut world, first) = World::begun();
+    world.pod(&first, &json!({}));
+    let unscheduled = json!({"type": "PodScheduled", "status": "False", "message": "claim \"bakup\" not found. preemption: none"});
+    world.found.pods[0].status = Some(from_value(json!({"conditions": [unscheduled]})).unwrap());
+    world.found.pods[0].metadata.creation_timestamp = Some(from_value(json!(world.now)).unwrap());
+    world.now = world.now.plus_seconds(300);
+    world.step();
+    world.reports(CopyReason::NotRun, "waits for a Node (claim \"bakup\" not found)");
+}

@@ -1,7 +1,7 @@
 //! Prints the log of a Job of an off-site copy until the Job has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{AsyncBufReadExt as _, StreamExt as _};
 use holdfast_crds::operations::off_site::{COMMAND, Outcome, Report, Task};
@@ -16,6 +16,8 @@ use kube::api::LogParams;
 use super::Site;
 use crate::{Failure, print};
 
+/// How long an ordinary start takes.
+const START: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(500);
 
 /// What has been printed of each Pod's log.
@@ -24,6 +26,8 @@ struct Printed {
     lines: BTreeMap<String, usize>,
     /// The Pods whose log was read after they had ended.
     whole: BTreeSet<String>,
+    /// What a Pod that has not started waits for, and since when that is unsaid.
+    waits: Option<(String, Option<Instant>)>,
 }
 
 impl Site<'_> {
@@ -97,6 +101,15 @@ impl Site<'_> {
                 print(&format!("{}\n", line.replace(char::is_control, " ")))?;
             }
             printed.whole.extend(has_ended.then(|| pod.name_any()));
+        }
+        let what = work.waits_for();
+        if printed.waits.as_ref().map(|it| &it.0) != what.as_ref() {
+            printed.waits = what.map(|what| (what, Some(Instant::now())));
+        }
+        if let Some((what, since)) = &mut printed.waits
+            && since.take_if(|it| it.elapsed() >= START).is_some()
+        {
+            eprintln!("The Pod waits for {what}.");
         }
         match work.obstacle(Time::new(jiff::Timestamp::now())).filter(|_| ended.is_none()) {
             Some(why) => Err(Failure::with(code::ACT, why)),
