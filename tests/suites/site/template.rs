@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::Api;
 use serde_json::{Value, json};
 
-use super::{TWO_RECONCILES, site, three};
+use super::{Deadline, MINUTE, POLL_INTERVAL, TWO_RECONCILES, site, three};
 
 async fn set_template(bed: &Bed, site: &Site, template: Value) -> TestResult {
     let patch =
@@ -79,8 +79,14 @@ pub(crate) async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: 
 
     // The Pod that would work on a member's disks takes its resources, and is tried first.
     holdfast_tests::policies::set_quota(&bed, &site.namespace, &json!({"limits.memory": "9Gi"})).await?;
-    let plan =
-        async || bed.plugin(&["replace-disk", "-n", &site.namespace, &site.name, "kn-2", "--dry-run"]).await;
+    // Garage can report a member as down again minutes after its power cut in an earlier test, when an attempt to
+    // connect to its old address times out. No plan is made while that lasts.
+    let arguments = ["replace-disk", "-n", &site.namespace, &site.name, "kn-2", "--dry-run"];
+    let attempt = async || {
+        let plan = bed.plugin(&arguments).await.map_err(|error| error.to_string())?;
+        if plan.err.contains("is down or out of service") { Err(plan.err) } else { Ok(plan) }
+    };
+    let plan = async || Deadline::new(4 * MINUTE, POLL_INTERVAL).retry("every member is up", &attempt).await;
     let accepted = plan().await?;
     assert_eq!(accepted.code, Some(0), "{accepted:?}");
 
