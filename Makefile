@@ -85,9 +85,10 @@ image: ## Build the programs and the container image, without a container engine
 	@image/archive.sh "$(TARGET)/image/bin" "$(TARGET)/image/garage-holdfast.tar"
 
 .PHONY: docs
-docs: ## Build the manual as a website in target/book
+docs: ## Build the manual as a website in target/book, with the second book in its folder internals
 	@tests/assets.sh mdbook
-	@book=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/book; "$$(tests/assets.sh path mdbook)" build --dest-dir "$$book" docs
+	@book=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/book; mdbook=$$(tests/assets.sh path mdbook); \
+	  "$$mdbook" build --dest-dir "$$book" docs && "$$mdbook" build --dest-dir "$$book/internals" docs/src/internals
 
 .PHONY: fuzz
 fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (default 600; needs nightly Rust and cargo-fuzz)

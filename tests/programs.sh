@@ -72,7 +72,7 @@ prebuilt() { # prebuilt ENVIRONMENT 'PACKAGE...' NAME...
 compiling() { # compiling WHAT MINUTES HOW-TO-INSTALL
   printf '%s\n' "$1 was not found, so it is compiled now: about $2 minutes on 2 cores, once." \
     "To avoid that, press Ctrl-C and put micromamba, mamba or conda on the PATH, or $3." \
-    "See docs/src/demo-programs.md."
+    "See docs/src/internals/demo-programs.md."
 }
 
 garage() {

@@ -96,7 +96,7 @@ fn every_test_belongs_to_a_tier_that_runs_it() {
     assert!(suites(&files).len() > 30);
     let bench = commands(["bench-recovery", "bench-buckets"].map(str::to_owned));
     let found = never_run(&files, &soak(&files), &bench);
-    assert!(found.is_empty(), "{found:#?}\nSee \"Tiers\" in docs/src/tests.md.");
+    assert!(found.is_empty(), "{found:#?}\nSee \"Tiers\" in docs/src/internals/tests.md.");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! `garage-holdfast copy`: copies the buckets of a site to another place, rehearses their restore, and restores them. This program decides,
-//! and rclone moves the bytes. The rules are in `docs/src/rules/off-site.md`.
+//! and rclone moves the bytes. The rules are in `docs/src/internals/rules/off-site.md`.
 
 mod check;
 mod layout;

@@ -1,5 +1,5 @@
-//! Checks that every relative link and anchor resolves, in the sources and in the built book, and that every page is in the table
-//! of contents.
+//! Checks that every relative link and anchor resolves, in the sources and in the built books, and that every page is in the table
+//! of contents of its book.
 
 mod argo;
 mod flux;
@@ -16,18 +16,25 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
+const MANUAL: [&str; 2] = ["docs/src", "docs/src/reference"];
+const INTERNALS: [&str; 2] = ["docs/src/internals", "docs/src/internals/rules"];
+
 fn pages() -> Vec<PathBuf> {
-    let folders = ["docs/src", "docs/src/reference", "docs/src/rules"]
-        .map(|folder| std::fs::read_dir(root().join(folder)).unwrap());
+    [MANUAL, INTERNALS].into_iter().flat_map(pages_of).collect()
+}
+
+/// The pages in the folders of one book.
+fn pages_of(book: [&str; 2]) -> Vec<PathBuf> {
+    let folders = book.map(|folder| std::fs::read_dir(root().join(folder)).unwrap());
     let mut pages: Vec<PathBuf> = folders.into_iter().flatten().map(|e| e.unwrap().path()).collect();
     pages.retain(|p| p.extension().is_some_and(|e| e == "md"));
     pages.sort();
     pages
 }
 
-/// A page's path as the table of contents has it.
-fn name(page: &Path) -> &str {
-    page.strip_prefix(root().join("docs/src")).unwrap().to_str().unwrap()
+/// A page's path as the table of contents of this book has it.
+fn name<'p>(page: &'p Path, book: [&str; 2]) -> &'p str {
+    page.strip_prefix(root().join(book[0])).unwrap().to_str().unwrap()
 }
 
 /// The text without code, where brackets are not links.
@@ -56,7 +63,7 @@ fn links(text: &str) -> Vec<String> {
 #[test]
 fn every_relative_link_and_anchor_leads_somewhere() {
     let mut files = pages();
-    files.extend([root().join("README.md"), root().join("CONTRIBUTING.md")]);
+    files.extend(["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"].map(|it| root().join(it)));
     let mut seen = 0;
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
@@ -83,13 +90,13 @@ fn every_relative_link_and_anchor_leads_somewhere() {
 
 #[test]
 fn every_page_is_in_the_table_of_contents_once() {
-    let summary = std::fs::read_to_string(root().join("docs/src/SUMMARY.md")).unwrap();
-    let listed = links(&summary);
-    for page in pages() {
-        let name = name(&page);
-        if name != "SUMMARY.md" {
-            assert_eq!(listed.iter().filter(|l| *l == name).count(), 1, "{name}");
-        }
+    for book in [MANUAL, INTERNALS] {
+        let mut listed = links(&std::fs::read_to_string(root().join(book[0]).join("SUMMARY.md")).unwrap());
+        listed.push("SUMMARY.md".to_owned());
+        listed.sort();
+        let mut there: Vec<String> = pages_of(book).iter().map(|page| name(page, book).to_owned()).collect();
+        there.sort();
+        assert_eq!(listed, there);
     }
 }
 
@@ -98,7 +105,7 @@ fn every_page_is_in_the_table_of_contents_once() {
 fn every_section_that_a_message_names_is_in_the_manual() {
     let mut files = rules::Files::new();
     rules::read(&root(), "", &mut files);
-    let manual: String = pages().iter().map(|page| std::fs::read_to_string(page).unwrap()).collect();
+    let manual: String = pages_of(MANUAL).iter().map(|page| std::fs::read_to_string(page).unwrap()).collect();
     let headings = anchors(&manual.replace("# Runbook: ", "# "));
     let quoted = rules::regex(r"'([A-Z][^'\n]+)' in the (manual|troubleshooting guide)");
     let mut seen = 0;
@@ -153,20 +160,25 @@ fn attributes<'p>(page: &'p str, name: &str) -> Vec<&'p str> {
 fn the_book_builds_without_a_warning_and_its_links_lead_somewhere() {
     let Some(mdbook) = built(assets::mdbook()).unwrap() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let output = Command::new(mdbook)
-        .args(["build", "--dest-dir"])
-        .arg(folder.path())
-        .arg(root().join("docs"))
-        .env_remove("RUST_LOG")
-        .output()
-        .unwrap();
-    let printed =
-        [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    assert!(output.status.success() && !printed.contains("WARN") && !printed.contains("ERROR"), "{printed}");
+    for (source, below) in [("docs", ""), (INTERNALS[0], "internals")] {
+        let output = Command::new(&mdbook)
+            .args(["build", "--dest-dir"])
+            .arg(folder.path().join(below))
+            .arg(root().join(source))
+            .env_remove("RUST_LOG")
+            .output()
+            .unwrap();
+        let printed =
+            [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
+        assert!(
+            output.status.success() && !printed.contains("WARN") && !printed.contains("ERROR"),
+            "{printed}"
+        );
+    }
 
     let mut seen = 0;
     for page in pages().iter().filter(|page| !page.ends_with("SUMMARY.md")) {
-        let page = folder.path().join(Path::new(name(page)).with_extension("html"));
+        let page = folder.path().join(Path::new(name(page, MANUAL)).with_extension("html"));
         let text = std::fs::read_to_string(&page).unwrap();
         for link in attributes(&text, "href").into_iter().chain(attributes(&text, "src")) {
             if link.contains("://") || link.starts_with("mailto:") || link.starts_with("data:") {

@@ -59,7 +59,7 @@ impl Rule {
 fn rules(files: &Files) -> Vec<Rule> {
     let heading = regex(r"^## ([A-Z]\d+[a-z]?)\. \w");
     let mut rules: Vec<Rule> = Vec::new();
-    for (page, text) in files.iter().filter(|(path, _)| path.starts_with("docs/src/rules/")) {
+    for (page, text) in files.iter().filter(|(path, _)| path.starts_with("docs/src/internals/rules/")) {
         let mut within = false;
         for line in text.lines() {
             if let Some(found) = heading.captures(line) {
@@ -176,11 +176,12 @@ fn problems(files: &Files) -> Vec<String> {
     out
 }
 
-/// Whether a document exists relative to the citing file, the repository root or the manual.
+/// Whether a document exists relative to the citing file, the repository root or one of the books.
 fn is_there(path: &str, name: &str, files: &Files) -> bool {
+    let name = name.replace("docs/src/rules/", "docs/src/internals/rules/");
     let mut beside: Vec<&str> = path.split('/').collect();
     beside.pop();
-    [beside, vec![], vec!["docs", "src"]].into_iter().any(|mut at| {
+    [beside, vec![], vec!["docs", "src"], vec!["docs", "src", "internals"]].into_iter().any(|mut at| {
         for part in name.split('/') {
             match part {
                 "" | "." => {}
@@ -208,7 +209,7 @@ fn what_the_sources_cite_has_its_rule_and_what_a_rule_names_exists() {
 fn what_the_map_of_the_code_names_exists() {
     let mut files = Files::new();
     read(&super::root(), "", &mut files);
-    let text = &files["docs/src/code.md"];
+    let text = &files["docs/src/internals/code.md"];
     let (_, map) = text.split_once("\n## Where is what\n").unwrap();
     let (map, _) = map.split_once("\n## ").unwrap();
     let named: Vec<&str> = map.lines().filter(|line| line.starts_with(['|', '1', '2', '3', '4'])).collect();
@@ -225,15 +226,18 @@ fn each_way_to_break_the_book_is_found() {
     let source = "//! Decides (H1).\nfn judge() {}\nimpl Gate { fn open() {} }\n#[test]\nfn one_goes() {}\n";
     let book = |page: &str, source: &str| -> Vec<String> {
         let files = [
-            ("docs/src/rules/hold.md", page),
-            ("docs/src/rules/garage.md", facts),
+            ("docs/src/internals/rules/hold.md", page),
+            ("docs/src/internals/rules/garage.md", facts),
             ("a/src/lib.rs", source),
-            ("README.md", "See [the rules](docs/src/rules/hold.md) and https://example.com/other.md."),
+            (
+                "README.md",
+                "See [the rules](docs/src/internals/rules/hold.md) and https://example.com/other.md.",
+            ),
         ];
         problems(&files.map(|(path, text)| (path.to_owned(), text.to_owned())).into())
     };
     assert_eq!(book(page, source), [""; 0]);
-    let (hold, lib) = ("docs/src/rules/hold.md", "a/src/lib.rs");
+    let (hold, lib) = ("docs/src/internals/rules/hold.md", "a/src/lib.rs");
     for (page, source, found) in [
         (page.replace("`judge`", "`judges`"), source.to_owned(), format!("{hold}: H1: no judges in {lib}")),
         (page.replace("lib.rs", "gone.rs"), source.to_owned(), format!("{hold}: H1: no file a/src/gone.rs")),

@@ -13,7 +13,7 @@ use super::{Busy, ProofDecision, SiteRole};
 use crate::testing::sim::observe::ReadFault;
 use crate::testing::sim::{Garage, GarageVersion, PassFault, World, WriteFault};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/src/transitions.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/src/internals/transitions.md");
 
 const PHASES: [Phase; 7] = [
     Phase::Idle,
@@ -193,7 +193,7 @@ fn page() -> String {
          shows the phase (**bold** if it changed, *stays* if it did not), the `FullyReplicated` condition, \
          and whether the next reconciliation launched a repair.\n\nSome events take effect only after \
          Garage detects them, which takes a minute or more for a broken link or a dead peer. Phases also \
-         advance without any event, as the row *nothing* shows. The [reference](reference.md) explains the \
+         advance without any event, as the row *nothing* shows. The [reference](../reference.md) explains the \
          reasons.\n",
     );
     for phase in PHASES {
@@ -219,7 +219,7 @@ fn the_page_of_transitions_is_what_the_code_does() {
     let kept = std::fs::read_to_string(PAGE).unwrap_or_default();
     assert!(
         kept == page,
-        "docs/src/transitions.md does not match the code: review the change, then run HOLDFAST_UPDATE=1 \
+        "docs/src/internals/transitions.md does not match the code: review the change, then run HOLDFAST_UPDATE=1 \
          cargo test --workspace --lib transitions"
     );
 }
