@@ -108,7 +108,7 @@ measured-program: $(if $(filter file,$(origin PROGRAM)),image)
 
 .PHONY: bench
 bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets (see webhook/benches/README.md for the options)
-	@$(MAKE) --no-print-directory --jobs=1 bench-operator bench-recovery bench-buckets
+	@$(MAKE) --no-print-directory --jobs=1 bench-operator bench-recovery bench-buckets bench-tenants
 
 .PHONY: bench-operator
 bench-operator: measured-program
@@ -134,6 +134,11 @@ bench-recovery: measured-program
 bench-buckets: measured-program ## Measure only buckets and keys (BUCKETS=50 limits the sizes)
 	@tests/assets.sh demo
 	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh buckets_benchmark -- --nocapture
+
+.PHONY: bench-tenants
+bench-tenants: measured-program ## Measure only buckets and keys with a grant for each five (BUCKETS=100,1000,4500 sets the sizes)
+	@tests/assets.sh demo
+	@HOLDFAST_TENANT_BUCKETS=$(or $(BUCKETS),100$(COMMA)1000) HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh tenants_benchmark -- --nocapture
 
 .PHONY: ordinary
 ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (default 30) from SEED; PLAN replays a failure

@@ -107,6 +107,7 @@ fn suites() -> Vec<(&'static str, Suite)> {
         ("upgrade", upgrade::suite()),
         ("unverified_hold", unverified_hold::suite()),
         ("buckets_benchmark", buckets::benchmark()),
+        ("tenants_benchmark", buckets::tenants_benchmark()),
         ("kubelet_stateful_set", kubelet_migrate::stateful_set::suite()),
         ("kubelet_migrate_federated", kubelet_migrate::federated::suite()),
         ("catch_up", catch_up::suite()),

@@ -1,22 +1,14 @@
 //! Admission of GarageBuckets, GarageKeys and GarageReferenceGrants.
 //!
 //! References are validated against live reads, so that a grant counts as soon as it is applied. Most objects have no
-//! reference to another namespace and need no read. Where there are many buckets or keys, a recent list of them is enough to allow
+//! reference to another namespace and need no read. Where there are many buckets, keys or grants, a recent list of them is enough to allow
 //! an object: the reconciler checks again.
-
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Needs, Object, parse_stored};
+use holdfast_crds::buckets::Object;
 use holdfast_crds::validate::Fact;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use tokio::time::Instant;
+use serde_json::Value;
 
 use crate::exchange::Review;
 use crate::lookup::Lookups;
@@ -29,12 +21,6 @@ use crate::uid;
 
 /// How many problems one refusal lists.
 const LISTED: usize = 5;
-
-/// A list of at least this many objects is reused.
-const MANY: usize = 200;
-/// For this long.
-const RECENT: Duration = Duration::from_secs(60);
-const PAGE: u32 = 500;
 
 enum Verdict {
     Allowed(Vec<String>),
@@ -83,15 +69,19 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     let old = Object::parse(kind, &request["oldObject"]);
     let mut admission = object.admission(old.as_ref(), None);
     if let Some(needs) = object.needs().filter(|_| admission.refused.is_empty()) {
-        let mut catalog = lookups.recent_catalog(&needs).await;
-        if !matches!(&catalog, Fact::Known(recent) if object.problems(old.as_ref(), Some(recent)).is_empty())
-        {
-            catalog = lookups.catalog(&needs).await;
-        }
-        match catalog {
-            Fact::Known(catalog) => admission = object.admission(old.as_ref(), Some(&catalog)),
-            Fact::Unknown(why) => {
-                return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
+        let recent = match lookups.recent_catalog(&needs).await {
+            Fact::Known(recent) => Some(object.admission(old.as_ref(), Some(&recent))),
+            Fact::Unknown(_) => None,
+        };
+        // A warning from a recent list may be wrong by now. It is left out if it cannot be confirmed, and the status reports the same.
+        let allowed = recent.filter(|it| it.refused.is_empty());
+        if !allowed.as_ref().is_some_and(|it| it.postponed.is_empty() || lookups.is_catalog_new(&needs)) {
+            match lookups.catalog(&needs).await {
+                Fact::Known(catalog) => admission = object.admission(old.as_ref(), Some(&catalog)),
+                Fact::Unknown(_) if allowed.is_some() => {}
+                Fact::Unknown(why) => {
+                    return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
+                }
             }
         }
     }
@@ -114,117 +104,57 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     }
 }
 
-type Objects<K> = BTreeMap<Name, Arc<K>>;
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::panic)]
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::{Arc, Mutex};
+    use std::time::Duration;
 
-/// The last long list of one kind.
-pub(crate) struct Recent<K>(Mutex<Option<(Instant, Arc<Objects<K>>)>>);
+    use kube::client::Body;
+    use serde_json::json;
 
-impl<K> Default for Recent<K> {
-    fn default() -> Self {
-        Self(Mutex::new(None))
+    use super::*;
+    use crate::lookup::{CachedNodes, KubeLookups};
+
+    fn grant(tenant: usize) -> Value {
+        json!({"metadata": {"name": format!("t{tenant}"), "namespace": "garage"},
+               "spec": {"from": [{"kind": "GarageBucket", "namespace": format!("t{tenant}")}]}})
     }
-}
 
-impl<K: Resource<DynamicType = ()> + DeserializeOwned> Recent<K> {
-    fn get(&self) -> Option<Arc<Objects<K>>> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        last.take_if(|(at, _)| at.elapsed() > RECENT);
-        last.as_ref().map(|(_, objects)| objects.clone())
-    }
-
-    async fn read(
-        &self,
-        client: &Client,
-        namespaces: &[Option<&str>],
-        may_reuse: bool,
-    ) -> kube::Result<Objects<K>> {
-        if let Some(objects) = self.get().filter(|_| may_reuse) {
-            return Ok((*objects).clone());
-        }
-        let objects = list(client, namespaces).await?;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-            (objects.len() >= MANY).then(|| (Instant::now(), Arc::new(objects.clone())));
-        Ok(objects)
-    }
-}
-
-/// The last long lists of buckets and keys.
-#[derive(Default)]
-pub(crate) struct Lists {
-    buckets: Recent<GarageBucket>,
-    keys: Recent<GarageKey>,
-}
-
-impl Lists {
-    /// Whether they spare a read.
-    pub(crate) fn cover(&self, needs: &Needs) -> bool {
-        (needs.buckets && self.buckets.get().is_some()) || (needs.keys && self.keys.get().is_some())
-    }
-}
-
-/// Reads what `needs` names. `watched` limits the namespaces that are searched; empty means all.
-pub async fn read_catalog(client: &Client, watched: &[String], needs: &Needs) -> kube::Result<Catalog> {
-    read_with(client, watched, needs, (&Lists::default(), false)).await
-}
-
-/// The same. It keeps long lists in `lists`, and uses those if it `may_reuse` them.
-pub(crate) async fn read_with(
-    client: &Client,
-    watched: &[String],
-    needs: &Needs,
-    (lists, may_reuse): (&Lists, bool),
-) -> kube::Result<Catalog> {
-    let everywhere: Vec<Option<&str>> =
-        if watched.is_empty() { vec![None] } else { watched.iter().map(|one| Some(one.as_str())).collect() };
-    let mut catalog = Catalog::default();
-    if needs.buckets {
-        catalog.buckets = lists.buckets.read(client, &everywhere, may_reuse).await?;
-    }
-    if needs.keys {
-        catalog.keys = lists.keys.read(client, &everywhere, may_reuse).await?;
-    }
-    let named: Vec<Option<&str>> = needs.grants.iter().map(|one| Some(one.as_str())).collect();
-    catalog.grants = list(client, if needs.buckets || needs.keys { &everywhere } else { &named }).await?;
-    if catalog
-        .grants
-        .values()
-        .flat_map(|grant| &grant.spec.from)
-        .any(|from| from.namespace_selector.is_some())
-    {
-        let named = ListParams::default().fields(&format!("metadata.name={}", needs.namespace));
-        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Namespace"));
-        for namespace in
-            Api::<DynamicObject>::all_with(client.clone(), &resource).list_metadata(&named).await?
-        {
-            catalog.namespaces.insert(needs.namespace.clone(), namespace.metadata.labels.unwrap_or_default());
-        }
-    }
-    Ok(catalog)
-}
-
-async fn list<K>(client: &Client, namespaces: &[Option<&str>]) -> kube::Result<Objects<K>>
-where
-    K: Resource<DynamicType = ()> + DeserializeOwned,
-{
-    let (resource, mut all) = (ApiResource::erase::<K>(&()), BTreeMap::new());
-    for namespace in namespaces {
-        let api: Api<DynamicObject> = match namespace {
-            Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
-            None => Api::all_with(client.clone(), &resource),
+    #[tokio::test]
+    async fn many_grants_are_not_listed_for_each_object() {
+        let grants = Arc::new(Mutex::new((0..50).map(grant).collect::<Vec<_>>()));
+        let lists = Arc::new(AtomicUsize::new(0));
+        let (stored, counted) = (grants.clone(), lists.clone());
+        let server = tower::service_fn(move |_: http::Request<Body>| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            let list =
+                json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": *stored.lock().unwrap()});
+            std::future::ready(http::Response::builder().body(Body::from(list.to_string().into_bytes())))
+        });
+        let client = kube::Client::new(server, "default");
+        let lookups = KubeLookups::indexed(client, |_, _| CachedNodes::NotLoaded, Duration::from_secs(2));
+        let warnings = async |tenant: usize| {
+            let object = json!({"metadata": {"name": "data", "namespace": format!("t{tenant}")},
+                                "spec": {"clusterRef": {"name": "main", "namespace": "garage"}}});
+            match validate("GarageBucket", &json!({"operation": "CREATE", "object": object}), &lookups).await
+            {
+                Verdict::Allowed(warnings) => warnings.len(),
+                _ => panic!("the bucket of tenant {tenant} is not allowed"),
+            }
         };
-        let mut params = ListParams::default().limit(PAGE);
-        loop {
-            let page = api.list(&params).await?;
-            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            for DynamicObject { mut metadata, mut data, .. } in page.items {
-                (metadata.managed_fields, metadata.annotations) = (None, None);
-                data["metadata"] = json!(metadata);
-                all.extend(parse_stored::<K>(&data).map(|(object, _)| (Name::of(&object), Arc::new(object))));
+        for tenant in 0..100 {
+            if tenant >= 50 {
+                grants.lock().unwrap().push(grant(tenant));
             }
-            if params.continue_token.is_none() {
-                break;
-            }
+            assert_eq!(warnings(tenant).await, 0);
         }
+        assert_eq!(lists.load(Ordering::Relaxed), 1);
+
+        lookups.lists.age_grants(Duration::from_secs(6));
+        assert_eq!(warnings(99).await, 0, "its grant is newer than the list");
+        lookups.lists.age_grants(Duration::from_secs(6));
+        assert_eq!(warnings(100).await, 1, "it has no grant");
     }
-    Ok(all)
 }

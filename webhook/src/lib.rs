@@ -40,6 +40,7 @@
 
 mod admission;
 mod buckets;
+mod catalog;
 mod cert;
 mod config;
 mod connection;
@@ -58,7 +59,7 @@ mod spans;
 mod uid;
 mod warn;
 
-pub use buckets::read_catalog;
+pub use catalog::read_catalog;
 pub use cert::CertSlot;
 pub use config::Config;
 pub use limits::{Place, Places};

@@ -14,7 +14,7 @@ use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Parent, StoredMember, StoredSite};
 use tokio::time::Instant;
 
-use crate::buckets::{Lists, read_with};
+use crate::catalog::{Lists, read_with};
 use crate::log_limit::LogLimiter;
 
 /// The server's source of facts. An unavailable fact is [`Fact::Unknown`], and the rule then refuses the request.
@@ -35,9 +35,14 @@ pub trait Lookups: Send + Sync + 'static {
         Box::pin(std::future::ready(Fact::default()))
     }
 
-    /// The same with buckets and keys from a recent read, if there is one. It may allow an object, but never refuse one.
+    /// The same from a recent read, if there is one. It may allow an object, but never refuse one.
     fn recent_catalog<'a>(&'a self, _needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
         Box::pin(std::future::ready(Fact::default()))
+    }
+
+    /// Whether that read was only moments ago.
+    fn is_catalog_new(&self, _needs: &Needs) -> bool {
+        false
     }
 
     /// The GarageCluster as [`Self::parent`] reads it, with its GarageNodes.
@@ -87,7 +92,7 @@ pub struct KubeLookups {
     unmanaged: bool,
     deadline: Duration,
     failed: LogLimiter,
-    lists: Arc<Lists>,
+    pub(crate) lists: Arc<Lists>,
 }
 
 /// The URL path of a GarageCluster, or `None` for an invalid name, which could address something else. It uses the storage
@@ -188,8 +193,11 @@ impl KubeLookups {
             (self.client.clone(), self.namespaces.clone(), needs.clone(), self.lists.clone());
         // A list that is too long for this request goes on for a while, so that the next request finds it.
         let read = async move {
-            tokio::time::timeout(LONGEST_LIST, read_with(&client, &namespaces, &needs, (&lists, may_reuse)))
-                .await
+            tokio::time::timeout(
+                LONGEST_LIST,
+                read_with(&client, &namespaces, &needs, Some((&lists, may_reuse))),
+            )
+            .await
         };
         match tokio::time::timeout(self.deadline, self.runtime.spawn(read)).await {
             Ok(Ok(Ok(Ok(catalog)))) => Fact::Known(catalog),
@@ -228,6 +236,10 @@ impl Lookups for KubeLookups {
         } else {
             std::future::ready(Fact::default()).boxed()
         }
+    }
+
+    fn is_catalog_new(&self, needs: &Needs) -> bool {
+        self.lists.are_new(needs)
     }
 
     fn site<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<StoredSite>>> {

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kube::Resource;
+use kube::core::SelectorExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::names::{BUCKET_FINALIZER, KEY_FINALIZER};
 use super::{
-    BucketScope, BucketTarget, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantUser, Name,
-    ToKind, namespace_of, set,
+    BucketScope, BucketTarget, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantUser, Grants,
+    Name, ToKind, namespace_of, set,
 };
 
 /// The objects that access decisions read.
@@ -21,7 +22,7 @@ pub struct Catalog {
     /// GarageKeys.
     pub keys: BTreeMap<Name, Arc<GarageKey>>,
     /// GarageReferenceGrants.
-    pub grants: BTreeMap<Name, Arc<GarageReferenceGrant>>,
+    pub grants: Grants,
     /// The labels of each namespace.
     pub namespaces: BTreeMap<String, BTreeMap<String, String>>,
     /// The UIDs of objects whose spec cannot be parsed. Their entries keep only metadata, `clusterRef` and status.
@@ -106,9 +107,9 @@ pub fn parse_stored<K: DeserializeOwned>(stored: &Value) -> Option<(K, bool)> {
 }
 
 impl Catalog {
-    fn grants_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a GarageReferenceGrant> {
-        let all = self.grants.range(Name::new(namespace, "")..);
-        all.take_while(move |(name, _)| name.namespace == namespace).map(|(_, grant)| &**grant)
+    /// The grants in the namespace `within` that may include the namespace `from`.
+    fn grants_to(&self, from: &str, within: &str) -> impl Iterator<Item = &GarageReferenceGrant> {
+        self.grants.open_to(from, self.namespaces.get(from), Some(within)).map(|(_, grant)| grant)
     }
 
     /// The scope with which objects of a kind and a namespace may name an object, if they may.
@@ -122,7 +123,9 @@ impl Catalog {
             return Some(BucketScope::Cluster);
         }
         let from = (from, namespace, self.namespaces.get(namespace));
-        self.grants_in(&to.namespace).filter_map(|grant| grant.spec.allows(from, (kind, &to.name))).max()
+        self.grants_to(namespace, &to.namespace)
+            .filter_map(|grant| grant.spec.allows(from, (kind, &to.name)))
+            .max()
     }
 
     fn granted<R: Referrer>(&self, from: &R, kind: ToKind, to: &Name) -> Option<BucketScope> {
@@ -135,7 +138,7 @@ impl Catalog {
         // Without labels, so that the consent names one namespace.
         let from = (R::KIND, namespace_of(successor), None);
         namespace_of(successor) == owner.namespace
-            || self.grants_in(&owner.namespace).any(|grant| {
+            || self.grants_to(from.1, &owner.namespace).any(|grant| {
                 let mut entries = grant.spec.entries(from, (kind, &owner.name));
                 entries.any(|entry| entry.hand_over == Some(true) && set(entry.name.as_ref()).is_some())
             })
@@ -146,7 +149,7 @@ impl Catalog {
         let (cluster, namespace) = (bucket.cluster(), namespace_of(bucket));
         let from = (FromKind::GarageBucket, namespace, self.namespaces.get(namespace));
         self.scope(bucket) == Some(BucketScope::Cluster)
-            || self.grants_in(&cluster.namespace).any(|grant| {
+            || self.grants_to(namespace, &cluster.namespace).any(|grant| {
                 let mut entries = grant.spec.entries(from, (ToKind::GarageCluster, &cluster.name));
                 entries.any(|entry| entry.bucket_ids.iter().any(|one| one == id))
             })
@@ -202,10 +205,31 @@ impl Catalog {
         object.meta().uid.as_ref().is_none_or(|uid| !self.unreadable.contains(uid))
     }
 
+    /// The namespaces that a grant includes, for any kind.
+    pub fn audience(&self, grant: &GarageReferenceGrant) -> BTreeSet<String> {
+        let mut all = BTreeSet::new();
+        for entry in &grant.spec.from {
+            all.extend(set(entry.namespace.as_ref()).map(str::to_owned));
+            if let Some(selector) = entry.selector() {
+                let selected = self.namespaces.iter().filter(|(_, labels)| selector.matches(labels));
+                all.extend(selected.map(|(name, _)| name.clone()));
+            }
+        }
+        all
+    }
+
     /// The objects with a reference that a grant allows.
     pub fn users(&self, grant: &GarageReferenceGrant) -> Vec<GrantUser> {
-        let buckets = self.buckets.values().filter_map(|bucket| self.user(grant, &**bucket));
-        buckets.chain(self.keys.values().filter_map(|key| self.user(grant, &**key))).collect()
+        let audience = self.audience(grant);
+        let buckets = within(&self.buckets, &audience).filter_map(|bucket| self.user(grant, bucket));
+        buckets.chain(within(&self.keys, &audience).filter_map(|key| self.user(grant, key))).collect()
+    }
+
+    /// The grants that have this object among their [users](Self::users).
+    pub fn grants_used_by(&self, object: &impl Referrer) -> BTreeSet<&Name> {
+        let from = namespace_of(object);
+        let open = self.grants.open_to(from, self.namespaces.get(from), None);
+        open.filter(|(_, grant)| self.user(grant, object).is_some()).map(|(name, _)| name).collect()
     }
 
     fn user<R: Referrer>(&self, grant: &GarageReferenceGrant, object: &R) -> Option<GrantUser> {
@@ -219,6 +243,17 @@ impl Catalog {
             GrantUser { kind: R::KIND, namespace, name }
         })
     }
+}
+
+/// The objects of some namespaces.
+fn within<'a, K>(
+    objects: &'a BTreeMap<Name, Arc<K>>,
+    namespaces: &'a BTreeSet<String>,
+) -> impl Iterator<Item = &'a K> {
+    namespaces.iter().flat_map(|namespace| {
+        let rest = objects.range(Name::new(namespace, "")..);
+        rest.take_while(move |(name, _)| name.namespace == *namespace).map(|(_, object)| &**object)
+    })
 }
 
 /// Whether a deleted object only waits for the finalizers of others. It no longer manages anything.

@@ -83,13 +83,21 @@ pub enum BucketScope {
     Cluster,
 }
 
+impl GrantFrom {
+    /// Its `namespaceSelector`, if that is valid.
+    pub(super) fn selector(&self) -> Option<Selector> {
+        Selector::try_from(self.namespace_selector.clone()?).ok()
+    }
+}
+
 impl GarageReferenceGrantSpec {
     /// Whether `from` includes these objects. Without `labels` no selector matches.
     fn selects(&self, (from, namespace, labels): Origin<'_>) -> bool {
         let selects = |entry: &GrantFrom| match (set(entry.namespace.as_ref()), &entry.namespace_selector) {
             (Some(named), None) => named == namespace,
-            (None, Some(selector)) => Selector::try_from(selector.clone())
-                .is_ok_and(|selector| labels.is_some_and(|labels| selector.matches(labels))),
+            (None, Some(_)) => {
+                entry.selector().zip(labels).is_some_and(|(selector, labels)| selector.matches(labels))
+            }
             _ => false,
         };
         self.from.iter().any(|entry| entry.kind == from && selects(entry))

@@ -393,3 +393,41 @@ fn admission_postpones_only_what_a_grant_can_allow_and_the_reconciler_checks() {
         );
     }
 }
+
+#[test]
+fn a_check_reads_only_the_grants_that_can_include_its_namespace() {
+    let from = |tenant: &str| {
+        [
+            json!({"namespace": tenant}),
+            json!({"namespaceSelector": {"matchLabels": {"team": tenant}}}),
+            json!({"namespaceSelector": {"matchLabels": {"a": "b", "team": tenant}}}),
+        ]
+    };
+    let mut entries: Vec<Value> = ["apps", "web", "other"].into_iter().flat_map(from).collect();
+    entries.push(json!({"namespaceSelector": {"matchExpressions": [{"key": "team", "operator": "Exists"}]}}));
+    let grants = entries.into_iter().enumerate().map(|(index, mut entry)| {
+        entry["kind"] = json!("GarageBucket");
+        object("GarageReferenceGrant", "garage", &format!("g{index}"), json!({"from": [entry]}), Value::Null)
+    });
+    let user = bucket("apps", json!({"clusterRef": {"name": "main", "namespace": "garage"}}));
+    let mut catalog = catalog(grants.chain([user]).collect());
+    let read = |catalog: &Catalog, within| {
+        let open = catalog.grants.open_to("apps", catalog.namespaces.get("apps"), Some(within));
+        open.map(|(name, _)| name.name.clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(read(&catalog, "garage"), ["g4", "g0", "g9"]);
+    assert_eq!(read(&catalog, "elsewhere"), [""; 0]);
+
+    let used = catalog.grants_used_by(&**catalog.buckets.values().next().unwrap());
+    assert_eq!(used.iter().map(|name| &*name.name).collect::<Vec<_>>(), ["g0", "g4", "g9"]);
+    for (name, grant) in catalog.grants.iter() {
+        assert_eq!(catalog.users(grant).len(), usize::from(used.contains(name)), "{name}");
+    }
+
+    let shared = catalog.clone();
+    let other = catalog.grants[&Name::new("garage", "g6")].clone();
+    catalog.grants.insert(Name::new("garage", "g0"), other);
+    catalog.grants.remove(&Name::new("garage", "g9"));
+    assert_eq!(read(&catalog, "garage"), ["g4"]);
+    assert_eq!(read(&shared, "garage").len(), 3);
+}

@@ -160,7 +160,7 @@ impl Grants {
     /// With a cluster, the references that admission accepts, but that nothing will allow once the input is applied.
     pub(super) fn apply_to(&self, mut live: Catalog, object: &Object, refused: &[Problem]) -> Vec<Problem> {
         let needs = object.needs().unwrap_or_default();
-        live.grants.extend(self.possible.grants.clone());
+        live.grants.extend((*self.possible.grants).clone());
         if needs.buckets {
             for (name, bucket) in &self.possible.buckets {
                 live.buckets.entry(name.clone()).or_insert_with(|| bucket.clone());

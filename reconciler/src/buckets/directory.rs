@@ -253,17 +253,28 @@ impl Directory {
         name: &Name,
         grant: Option<Arc<GarageReferenceGrant>>,
     ) -> Option<Arc<GarageReferenceGrant>> {
-        set(&mut self.catalog.grants, name, grant)
+        match grant {
+            Some(grant) => self.catalog.grants.insert(name.clone(), grant),
+            None => self.catalog.grants.remove(name),
+        }
     }
 
-    /// Sets or removes the labels of a namespace, and returns whether they have changed.
-    pub(crate) fn set_namespace(&mut self, name: &str, labels: Option<BTreeMap<String, String>>) -> bool {
-        let is_changed = self.catalog.namespaces.get(name) != labels.as_ref();
-        match labels {
+    /// Sets or removes the labels of a namespace, and returns the grants that it may have joined or left.
+    pub(crate) fn set_namespace(
+        &mut self,
+        name: &str,
+        labels: Option<BTreeMap<String, String>>,
+    ) -> Vec<Name> {
+        let old = match labels {
             Some(labels) => self.catalog.namespaces.insert(name.to_owned(), labels),
             None => self.catalog.namespaces.remove(name),
         };
-        is_changed
+        let new = self.catalog.namespaces.get(name);
+        let versions = [old.as_ref(), new].into_iter().filter(|_| old.as_ref() != new);
+        let open = versions.flat_map(|labels| self.grants.open_to(name, labels, None));
+        let selecting =
+            open.filter(|(_, grant)| grant.spec.from.iter().any(|from| from.namespace_selector.is_some()));
+        selecting.map(|(name, _)| name.clone()).collect()
     }
 
     /// Keeps the confirmations among the annotations of a GarageCluster, and returns whether one is new.

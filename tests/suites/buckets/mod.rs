@@ -7,6 +7,7 @@ mod quotas;
 mod recovery;
 mod rpc_secret;
 pub(crate) mod support;
+mod tenants;
 
 use std::sync::Arc;
 
@@ -38,6 +39,7 @@ use recovery::{
 use rpc_secret::the_rpc_secret_is_changed_across_a_crash_and_no_credential_changes;
 use serde_json::json;
 use support::{BUCKET, GRANT, KEY, World, eventually, object, text, writer_of};
+use tenants::many_tenants_are_measured;
 
 pub(crate) fn suite() -> Suite {
     Suite::scenario(
@@ -69,6 +71,11 @@ pub(crate) fn suite() -> Suite {
 pub(crate) fn benchmark() -> Suite {
     let options = bed::Options { real_times: true, ..bed::Options::default() };
     Suite::sequence(options, vec![test!(Bench, many_buckets_and_keys_are_measured)])
+}
+
+pub(crate) fn tenants_benchmark() -> Suite {
+    let options = bed::Options { real_times: true, ..bed::Options::default() };
+    Suite::sequence(options, vec![test!(Bench, many_tenants_are_measured)])
 }
 
 const BUCKETS: [&str; 3] = ["plain", "site", "cache"];

@@ -34,7 +34,7 @@ fn indexed(catalog: &Catalog) -> Directory {
     for (name, key) in &catalog.keys {
         directory.set(name, Some(key.clone()));
     }
-    for (name, grant) in &catalog.grants {
+    for (name, grant) in catalog.grants.iter() {
         directory.set_grant(name, Some(grant.clone()));
     }
     for uid in &catalog.unreadable {

@@ -94,8 +94,8 @@ impl Cataloged for GarageReferenceGrant {
         [None; 3]
     }
 
-    fn enqueue_related(&self, shared: &Shared, _: &Directory) {
-        shared.access.notify_one();
+    fn enqueue_related(&self, shared: &Shared, directory: &Directory) {
+        triggers::access_changed(shared, directory.audience(self));
     }
 }
 
@@ -135,7 +135,8 @@ pub(super) fn file<K: Cataloged>(shared: &Shared, stored: DynamicObject, source:
         }
         let is_news = is_changed || old.as_ref().is_some_and(|old| old.published() != object.published());
         if is_news && shared.queues[K::QUEUE as usize].is_open() {
-            let old = old.as_deref().filter(|old| old.meta().generation != object.meta().generation);
+            let spec = |object: &K| (object.uid(), object.meta().generation);
+            let old = old.as_deref().filter(|old| spec(old) != spec(&object));
             old.into_iter().chain([&object]).for_each(|version| version.enqueue_related(shared, &directory));
         }
     }

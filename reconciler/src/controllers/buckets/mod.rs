@@ -34,7 +34,7 @@ mod unowned;
 mod usage;
 mod watch;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::Duration;
@@ -123,7 +123,9 @@ struct Shared {
     directory: RwLock<Directory>,
     /// The newest known resource version of each record.
     versions: Mutex<HashMap<Name, u64>>,
-    /// Signals a change of who may refer to what.
+    /// The namespaces whose permitted references have changed since the last round.
+    regranted: Mutex<BTreeSet<String>>,
+    /// Signals an addition to those.
     access: Notify,
     queues: [Queue; 6],
     gates: Mutex<HashMap<Name, Arc<Gate>>>,
@@ -171,6 +173,7 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
         metrics,
         directory: RwLock::default(),
         versions: Mutex::default(),
+        regranted: Mutex::default(),
         access: Notify::new(),
         queues: Kind::ALL.map(Queue::new),
         gates: Mutex::default(),

@@ -1,31 +1,21 @@
 //! Finds the objects that a change affects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_crds::buckets::{GarageBucket, GarageKey, Name, Referrer};
 
-use super::{Kind, Shared};
+use super::{Kind, Shared, lock};
 use crate::buckets::directory::{Directory, Indexed, Link};
 use crate::buckets::loss::State;
 
 /// Grants that are applied together cause one round.
 const GATHER: Duration = Duration::from_millis(500);
 
-/// The other namespaces that an object refers to.
-fn other_namespaces(object: &impl Referrer) -> impl Iterator<Item = String> {
-    let own = Name::of(object).namespace;
-    object.references().into_iter().map(|(_, to)| to.namespace).filter(move |namespace| *namespace != own)
-}
-
 /// The status of a grant lists its users.
 fn grants_of(shared: &Shared, directory: &Directory, user: &impl Referrer) {
-    for namespace in other_namespaces(user) {
-        let grants = directory.grants.range(Name::new(&namespace, "")..).map(|(name, _)| name);
-        grants
-            .take_while(|name| name.namespace == namespace)
-            .for_each(|name| shared.enqueue(Kind::Grant, name));
-    }
+    directory.grants_used_by(user).into_iter().for_each(|name| shared.enqueue(Kind::Grant, name));
 }
 
 /// Whether an object waits for a handover, or may be about to make one.
@@ -117,19 +107,49 @@ pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     });
 }
 
+/// Notes that the objects of these namespaces may refer to more or less than before.
+pub(super) fn access_changed(shared: &Shared, namespaces: impl IntoIterator<Item = String>) {
+    lock(&shared.regranted).extend(namespaces);
+    shared.access.notify_one();
+}
+
+/// Whether a change of what these namespaces may refer to concerns an object directly. One that is being deleted or has moved also
+/// depends on the grants of its successor or predecessor.
+fn is_regranted(object: &impl Indexed, namespaces: &BTreeSet<String>) -> bool {
+    let own = object.meta().namespace.as_deref().unwrap_or_default();
+    let leaves = || object.references().iter().any(|(_, to)| to.namespace != own);
+    object.meta().deletion_timestamp.is_some()
+        || object.moved_at().is_some()
+        || (namespaces.contains(own) && (is_in_transit(object) || leaves()))
+}
+
 /// Enqueues the objects that a grant may affect, whenever the permitted references change.
 pub(super) async fn follow_access(shared: Arc<Shared>) -> &'static str {
-    fn is_affected(object: &impl Referrer) -> bool {
-        is_in_transit(object) || other_namespaces(object).next().is_some()
-    }
     loop {
         shared.access.notified().await;
+        let namespaces = std::mem::take(&mut *lock(&shared.regranted));
         shared.decide(|directory| {
-            directory.records::<GarageKey>().keys().for_each(|name| shared.enqueue(Kind::Record, name));
-            let buckets = directory.buckets.iter().filter(|(_, bucket)| is_affected(&***bucket));
-            buckets.for_each(|(name, _)| shared.enqueue(Kind::Bucket, name));
-            let keys = directory.keys.iter().filter(|(_, key)| is_affected(&***key));
-            keys.for_each(|(name, _)| shared.enqueue(Kind::Key, name));
+            for (name, bucket) in directory.buckets.iter().filter(|(_, it)| is_regranted(&***it, &namespaces))
+            {
+                shared.enqueue(Kind::Bucket, name);
+                around_bucket(&shared, directory, bucket);
+            }
+            for (name, key) in directory.keys.iter().filter(|(_, it)| is_regranted(&***it, &namespaces)) {
+                shared.enqueue(Kind::Key, name);
+                around_key(&shared, directory, key);
+            }
+            // A record can outlive its object, or precede it.
+            for record in directory.records::<GarageBucket>().values() {
+                if is_regranted(&record.object, &namespaces) {
+                    around_bucket(&shared, directory, &record.object);
+                }
+            }
+            for (name, record) in directory.records::<GarageKey>() {
+                let has_object = directory.keys.contains_key(&Name::of(&record.object));
+                if !has_object || is_regranted(&record.object, &namespaces) {
+                    shared.enqueue(Kind::Record, name);
+                }
+            }
         });
         tokio::time::sleep(GATHER).await;
     }

@@ -60,15 +60,10 @@ fn take_namespace(shared: &Shared, name: &Name, stored: Option<PartialObjectMeta
             .for_each(|key| shared.enqueue(Kind::Unowned, &key.cluster()));
     }
     let labels = stored.map(|namespace| namespace.metadata.labels.unwrap_or_default());
-    if directory.set_namespace(&name.name, labels) && shared.queues[0].is_open() {
-        let selecting = directory
-            .grants
-            .iter()
-            .filter(|(_, grant)| grant.spec.from.iter().any(|from| from.namespace_selector.is_some()));
-        for (name, _) in selecting {
-            shared.access.notify_one();
-            shared.enqueue(Kind::Grant, name);
-        }
+    let grants = directory.set_namespace(&name.name, labels);
+    if !grants.is_empty() && shared.queues[0].is_open() {
+        triggers::access_changed(shared, [name.name.clone()]);
+        grants.iter().for_each(|grant| shared.enqueue(Kind::Grant, grant));
     }
 }
 
