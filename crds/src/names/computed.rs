@@ -5,6 +5,11 @@ use sha2::{Digest, Sha256};
 use super::{PREFIX, fence, tag};
 use crate::ids::{KubernetesNodeName, PoolName, is_dns_label};
 
+/// The longest name of a StatefulSet that can always create its Pods. Their label `controller-revision-hash` adds up to 11 characters.
+pub const LONGEST_STATEFUL_SET: usize = 52;
+/// The longest name of a Service.
+pub const LONGEST_SERVICE: usize = 63;
+
 /// SHA-256 of `bytes` in 64 hex characters.
 pub fn sha256_hex(bytes: impl AsRef<[u8]>) -> String {
     hex::encode(Sha256::digest(bytes.as_ref()))

@@ -10,8 +10,8 @@ pub mod previous;
 
 pub use claim::{HostPathClaim, clean_path, overlap};
 pub use computed::{
-    ClusterId, daemon_set_name, garage_node_name, h16, h32, is_fence, kubernetes_node_label_value,
-    sha256_hex, workload_token,
+    ClusterId, LONGEST_SERVICE, LONGEST_STATEFUL_SET, daemon_set_name, garage_node_name, h16, h32, is_fence,
+    kubernetes_node_label_value, sha256_hex, workload_token,
 };
 pub(crate) use config::DiskLayoutPath;
 pub use config::{

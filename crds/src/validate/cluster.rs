@@ -6,8 +6,8 @@ use super::form::Form;
 use super::members::{exact_identity, known_member, may_be_deleted_member, who_may};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Lookup, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image, operations,
-    rebuild, removal, replace_disk, rpc_secret, schedule, settings, transport, volumes,
+    Change, Lookup, Rule, acknowledge, claim_members, destructive, disks, factor, flux, image, names,
+    operations, rebuild, removal, replace_disk, rpc_secret, schedule, settings, transport, volumes,
 };
 use crate::ids::{MemberName, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
@@ -78,6 +78,7 @@ pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(
 pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, lookup: &Lookup) -> Findings {
     let Some(new) = &change.new else { return Ok(Vec::new()) };
     let mut warnings = requests(change.old.as_ref(), new, &edits(change), lookup)?;
+    warnings.extend(names::of_cluster(change.old.as_ref(), new, lookup)?);
     transport::validate(addressed, change.old.as_ref(), new)?;
     if let Some(old) = &change.old {
         warnings.extend(disks::validate(old, new, lookup)?);

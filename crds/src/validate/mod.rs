@@ -23,6 +23,7 @@ mod form;
 mod group;
 mod image;
 mod members;
+mod names;
 mod node;
 mod operations;
 mod rebuild;
@@ -116,11 +117,13 @@ pub enum Rule {
     V37,
     /// Settings that destroy data.
     V45,
+    /// The names that are derived from that of an object.
+    V49,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -148,6 +151,7 @@ impl Rule {
         Self::V36,
         Self::V37,
         Self::V45,
+        Self::V49,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -180,6 +184,7 @@ impl Rule {
             Self::V36 => "V36",
             Self::V37 => "V37",
             Self::V45 => "V45",
+            Self::V49 => "V49",
         }
     }
 
@@ -213,6 +218,7 @@ impl Rule {
             Self::V36 => "a disk replacement runs to its end as it was requested",
             Self::V37 => "the RPC secret is changed alone",
             Self::V45 => "no setting may make Garage destroy data",
+            Self::V49 => "Kubernetes must accept the names that are derived from this one",
         }
     }
 }
@@ -566,6 +572,7 @@ pub(crate) fn findings(request: &Request<'_>, lookup: &Lookup) -> Findings {
             node::validate(change, lookup)
                 .and_then(|()| removal::of_node(change, lookup))
                 .map_err(|refusal| Refused { about: About::Object, refusal })?;
+            names::of_node(change, lookup)?;
             destructive::of_node(change, lookup)?;
             volumes::of_node(change, lookup)
         }

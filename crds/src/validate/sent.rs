@@ -438,6 +438,7 @@ impl<'a> NodeView<'a> {
             foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
             pool_backed,
             on_claims: !pool_backed && spec.gateway != Some(true) && spec.external.is_none(),
+            external: spec.external.is_some(),
             storage: spec.storage.map(RawValue::get),
             suspended: spec.maintenance.is_some_and(|it| it.suspended == Some(true)),
             pool: spec.node_local_pool_name.unwrap_or_default().0,

@@ -386,6 +386,8 @@ pub struct NodeView<'a> {
     pub pool_backed: bool,
     /// It is a storage member on claims: not of a pool, not a gateway and not external.
     pub on_claims: bool,
+    /// `spec.external` is set.
+    pub external: bool,
     /// The text of `spec.storage`.
     pub storage: Option<&'a str>,
     /// `spec.maintenance.suspended` is true.

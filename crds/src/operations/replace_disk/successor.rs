@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{Record, Step};
 use crate::ids::MemberName;
+use crate::names::LONGEST_STATEFUL_SET;
 use crate::names::annotation::node::CYCLE;
 use crate::names::label::AUTO_NODE_SLOT;
 use crate::operations::remedies::Remedies;
@@ -22,8 +23,6 @@ pub const CYCLING: &str = "Cycling";
 /// The tag of a member that has given its partitions to its partner, and stays a gateway until it is stopped.
 pub const HANDING_OVER: &str = "handing-over";
 const SUFFIX: &str = "-cycle";
-/// A StatefulSet with a longer name cannot label its Pod.
-const LONGEST_NAME: usize = 52;
 
 /// What began a replacement that has no request on the GarageCluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,14 +58,14 @@ pub fn name(cluster: &GarageCluster, nodes: &[&GarageNode], member: &MemberName)
     let own = member.garage_node()?;
     let removed = || cluster.member_removal().into_iter().flat_map(|record| &record.removed);
     let is_free = |name: &String| {
-        name.len() <= LONGEST_NAME
+        name.len() <= LONGEST_STATEFUL_SET
             && removed().all(|it| it.member != *name)
             && nodes.iter().all(|node| node.name_any() != *name)
     };
     let slot = entries(cluster).iter().find(|it| it.garage_node == own).map_or(own, |it| &it.slot);
     let hashed = (0..=removed().count() + nodes.len()).map(|attempt| {
         let hash = hex::encode(&Sha256::digest(format!("{own}/{attempt}"))[..2]);
-        let stem: String = slot.chars().take(LONGEST_NAME - SUFFIX.len() - hash.len() - 1).collect();
+        let stem: String = slot.chars().take(LONGEST_STATEFUL_SET - SUFFIX.len() - hash.len() - 1).collect();
         format!("{}-{hash}{SUFFIX}", stem.trim_end_matches(['-', '.']))
     });
     MemberName::on_claims(&std::iter::once(format!("{own}{SUFFIX}")).chain(hashed).find(is_free)?)
