@@ -14,11 +14,13 @@ image:
 # Every replica serves the webhooks. Only the leader reconciles.
 replicas: 2
 
-# Keeps operator replicas available during Node drains. Not created with one replica.
+# A PodDisruptionBudget for the operator. There is none by default, because it would block the drain of the only Node that the
+# operator can run on. Not created with one replica.
 podDisruptionBudget:
-  enabled: true
-  # A number or a percentage. It must be less than all replicas, or it would block every drain.
-  minAvailable: 1
+  # If null, the budget is created if minAvailable is set.
+  enabled: null
+  # A number or a percentage; 1 if null. It must be less than all replicas, or it would block every drain.
+  minAvailable: null
 
 # If empty, the replicas are spread over Nodes (kubernetes.io/hostname) where possible.
 topologySpreadConstraints: []

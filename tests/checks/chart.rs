@@ -220,8 +220,27 @@ fn pods_have_no_privileges_and_the_replicas_survive_a_drain() {
         assert_eq!(container["readOnlyRootFilesystem"], true);
         assert_eq!(container["capabilities"]["drop"], serde_json::json!(["ALL"]));
         assert!(pod["topologySpreadConstraints"].as_array().is_some_and(|c| !c.is_empty()));
-        let budgets = of_kind(&documents, "PodDisruptionBudget").len();
-        assert_eq!(budgets, usize::from(deployment["spec"]["replicas"].as_i64().unwrap() > 1), "{set:?}");
+    }
+}
+
+/// On the only Node that can run the operator, a budget would block the drain for ever.
+#[test]
+fn the_operator_has_a_budget_only_on_request() {
+    let (enabled, disabled) = ("podDisruptionBudget.enabled=true", "podDisruptionBudget.enabled=false");
+    for (set, expected) in [
+        (&[][..], None),
+        (&[enabled], Some(json!(1))),
+        (&[enabled, "replicas=1"], None),
+        (&["podDisruptionBudget.minAvailable=2", "replicas=3"], Some(json!(2))),
+        (&["podDisruptionBudget.minAvailable=\"50%\""], Some(json!("50%"))),
+        (&["podDisruptionBudget.minAvailable=0"], Some(json!(0))),
+        (&["podDisruptionBudget.minAvailable=1", disabled], None),
+    ] {
+        let Some(rendered) = helm(set) else { return };
+        let documents = rendered.unwrap();
+        let fewest =
+            of_kind(&documents, "PodDisruptionBudget").first().map(|it| it["spec"]["minAvailable"].clone());
+        assert_eq!(fewest, expected, "{set:?}");
     }
 }
 

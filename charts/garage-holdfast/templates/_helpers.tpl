@@ -72,3 +72,12 @@ matchExpressions:
 {{- range $key, $value := .Values.podSecurityContext -}}{{- $_ := set $context $key $value -}}{{- end -}}
 {{- toYaml $context -}}
 {{- end -}}
+
+{{- /* The minAvailable of the operator's PodDisruptionBudget. Empty if it has none. */}}
+{{- define "holdfast.minAvailable" -}}
+{{- $budget := .Values.podDisruptionBudget | default dict -}}
+{{- $isSet := not (kindIs "invalid" $budget.minAvailable) -}}
+{{- if and (gt (int .Values.replicas) 1) (ternary $budget.enabled $isSet (kindIs "bool" $budget.enabled)) -}}
+{{- ternary $budget.minAvailable 1 $isSet -}}
+{{- end -}}
+{{- end -}}

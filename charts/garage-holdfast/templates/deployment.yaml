@@ -140,6 +140,8 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          # Otherwise the old replicas count during an upgrade, and the new ones can end up on one Node.
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels: {{- include "holdfast.selector" . | nindent 14 }}
         {{- end }}

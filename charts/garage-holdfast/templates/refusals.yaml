@@ -16,11 +16,10 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- $budget := .Values.podDisruptionBudget }}
+{{- $wanted := include "holdfast.minAvailable" . }}
 {{- $replicas := int .Values.replicas }}
-{{- if and $budget.enabled (gt $replicas 1) }}
-{{- $wanted := toString $budget.minAvailable }}
-{{- $least := int $budget.minAvailable }}
+{{- if $wanted }}
+{{- $least := int $wanted }}
 {{- if hasSuffix "%" $wanted }}
 {{- /* Kubernetes rounds up. */ -}}
 {{- $least = div (add (mul (trimSuffix "%" $wanted | int) $replicas) 99) 100 | int }}
