@@ -766,6 +766,8 @@ reasons! {
         TurnNotRequested,
         /// False: the site waits for the other sites of its federation.
         WaitingForTurn,
+        /// False: a PodDisruptionBudget of someone else makes every eviction of a Pod fail.
+        BudgetConflict,
     }
 }
 

@@ -17,6 +17,7 @@ use crate::operations::disruption::{self, DisruptionDecision, majority};
 use crate::operations::{conflicts, federation, proof};
 use crate::site::SitePlan;
 use crate::site::resources::eviction::{Guard, State};
+use crate::site::resources::foreign_budget;
 
 /// Whether all storage nodes have caught up. `None` for a cluster without storage of its own.
 pub(super) fn catch_up(
@@ -76,6 +77,7 @@ pub(super) fn grounds<'a>(
         obstacle: plan.obstacle.as_ref(),
         no_majority: majority::without_a_member(observation).err(),
         shared_machine,
+        budget_conflict: foreign_budget::conflict(input.view()),
         lacks_turn: input.federation.as_ref().and_then(|it| it.survey.bars_disruption()),
         clock: input.view().clock,
         is_pruned: input.guards.still_pruned(input.now).is_some(),

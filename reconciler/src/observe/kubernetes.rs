@@ -45,6 +45,8 @@ pub struct KubernetesView {
     pub services: Objects<Service>,
     /// Its PodDisruptionBudgets, by name.
     pub disruption_budgets: Objects<PodDisruptionBudget>,
+    /// All PodDisruptionBudgets of its namespace, by name.
+    pub namespace_budgets: Objects<PodDisruptionBudget>,
     /// The Pods that stand in for the members of its pools in a drain, by name.
     pub drain_guards: Objects<Pod>,
     /// The Secrets it names or owns, by name. Read live, by name, never listed.
@@ -75,6 +77,7 @@ impl KubernetesView {
             config_maps: Arc::default(),
             services: Arc::default(),
             disruption_budgets: Arc::default(),
+            namespace_budgets: Arc::default(),
             drain_guards: Arc::default(),
             secrets: BTreeMap::new(),
             unread: None,

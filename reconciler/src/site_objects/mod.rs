@@ -2,3 +2,4 @@
 
 pub mod caches;
 pub mod load;
+pub(crate) mod node_interest;

@@ -3,6 +3,7 @@
 
 mod fields;
 mod monitoring;
+mod neighbours;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,6 +24,10 @@ use holdfast_tests::site::{Site, condition};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use monitoring::the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site;
+use neighbours::{
+    a_node_without_a_member_causes_no_reconcile, a_second_budget_is_named_until_it_is_deleted,
+    the_only_nodes_that_can_run_the_operator_are_drained,
+};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -35,7 +40,10 @@ pub(crate) fn suite() -> Suite {
         bed::Options::default(),
         vec![
             test!(Ci, the_chart_installs_with_its_defaults_and_its_own_test_passes),
+            test!(Ci, the_only_nodes_that_can_run_the_operator_are_drained),
             test!(Ci, the_plugin_shows_and_proves_a_site),
+            test!(Ci, a_second_budget_is_named_until_it_is_deleted),
+            test!(Ci, a_node_without_a_member_causes_no_reconcile),
             test!(Ci, lint_validates_against_the_cluster_what_it_cannot_offline),
             test!(Ci, a_disk_is_swapped_with_nothing_but_the_plugin),
             test!(Ci, the_plugin_gives_no_answer_while_the_operator_is_stopped),

@@ -748,6 +748,9 @@ table! {
         WaitingForTurn False Waiting
             "Another site has the turn, has not caught up, or has not voted yet."
             "Wait. If the site in the message is gone, see FederationReady.";
+        BudgetConflict False Act
+            "Another PodDisruptionBudget selects Pods of the site. Kubernetes evicts no Pod that has two, so a drain fails."
+            "Delete the budget that the message names. The operator's own makes drains wait for the site.";
     }
     MembersRebuilt {
         Completed True Good

@@ -39,6 +39,7 @@ impl Passes {
             metrics,
             layout_change: tokio::sync::Mutex::default(),
             memories: Mutex::default(),
+            interests: std::sync::Mutex::default(),
         };
         Ok(Self { shared: Arc::new(shared), clusters, _wakes: wakes, _watches: watches })
     }

@@ -23,6 +23,8 @@ use crate::observe::kubernetes::Stores;
 use crate::operations::proof;
 use crate::site;
 use crate::site_objects::caches::{self, ClusterMeta, Wake, Wakes};
+use crate::site_objects::load;
+use crate::site_objects::node_interest::NodeInterest;
 
 mod admission_io;
 
@@ -128,6 +130,8 @@ struct Shared {
     layout_change: AsyncMutex<()>,
     /// Per-cluster state that saves calls. Losing it has no other effect.
     memories: Mutex<HashMap<ObjectRef<GarageCluster>, Arc<AsyncMutex<memory::Memory>>>>,
+    /// The Nodes that concern each cluster. For one without an entry, all do.
+    interests: Mutex<HashMap<ObjectRef<GarageCluster>, NodeInterest>>,
 }
 
 impl Shared {
@@ -141,8 +145,35 @@ impl Shared {
         memories.entry(cluster.clone()).or_default().clone()
     }
 
+    /// Notes which Nodes concern a cluster. A reconcile does this before it reads them, so that it misses no change.
+    fn note_interest(&self, name: &ObjectRef<GarageCluster>, cluster: Arc<GarageCluster>) {
+        let mut interests = self.interests.lock().unwrap_or_else(PoisonError::into_inner);
+        interests.insert(name.clone(), NodeInterest::of(&load::cached(cluster, &self.stores)));
+    }
+
+    /// The clusters that a trigger is for.
+    fn woken(&self, wake: Wake, clusters: &Store<ClusterMeta>) -> Vec<ObjectRef<GarageCluster>> {
+        let all = || clusters.state().into_iter().map(|it| ObjectRef::from(&*it).into_kind_unchecked(()));
+        match wake {
+            Wake::Cluster(cluster) => vec![cluster],
+            Wake::Namespace(namespace) => {
+                all().filter(|it| it.namespace.as_ref() == Some(&namespace)).collect()
+            }
+            Wake::Node(name) => {
+                let (nodes, interests) = (
+                    self.stores.nodes.of("", ""),
+                    self.interests.lock().unwrap_or_else(PoisonError::into_inner),
+                );
+                let node = nodes.get(&name).map(AsRef::as_ref);
+                all().filter(|it| interests.get(it).is_none_or(|it| it.includes(&name, node))).collect()
+            }
+            Wake::All => all().collect(),
+        }
+    }
+
     /// Drops the state and metrics of a deleted cluster.
     fn forget(&self, cluster: &ObjectRef<GarageCluster>) {
+        self.interests.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
         self.memories.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
         self.metrics.forget(cluster.namespace.as_deref().unwrap_or_default(), &cluster.name);
     }
@@ -174,10 +205,10 @@ pub async fn run_in(
         metrics,
         layout_change: AsyncMutex::default(),
         memories: Mutex::default(),
+        interests: Mutex::default(),
     });
     let config = Config::default().concurrency(CONCURRENCY);
-    let requests =
-        requests(wakes, disks_io::changes(shared.clone(), clusters.clone()).boxed(), clusters.clone());
+    let requests = requests(wakes, shared.clone(), clusters.clone());
     let reconciles = applier(reconcile, on_error, shared.clone(), clusters, requests, config);
     let mut reconciles = std::pin::pin!(reconciles);
     loop {
@@ -203,18 +234,16 @@ pub async fn run_in(
 /// triggers of the initial listing were discarded.
 fn requests(
     wakes: Wakes,
-    polled: impl futures::Stream<Item = Vec<Wake>>,
+    shared: Arc<Shared>,
     clusters: Store<ClusterMeta>,
 ) -> impl futures::Stream<Item = Result<ReconcileRequest<ClusterMeta>, Infallible>> {
+    let polled = disks_io::changes(shared.clone(), clusters.clone()).boxed();
     let later = stream::unfold(wakes, |mut wakes| async move { Some((gathered(&mut wakes).await?, wakes)) });
     stream::once(std::future::ready(vec![Wake::All])).chain(stream::select(later, polled)).flat_map(
         move |wakes| {
-            let all = || clusters.state().iter().map(|c| ObjectRef::from(&**c)).collect();
-            let one = |wake| match wake {
-                Wake::Cluster(cluster) => Some(cluster.into_kind_unchecked(())),
-                Wake::All => None,
-            };
-            let refs: HashSet<_> = wakes.into_iter().map(one).collect::<Option<_>>().unwrap_or_else(all);
+            let woken =
+                HashSet::<Wake>::from_iter(wakes).into_iter().flat_map(|wake| shared.woken(wake, &clusters));
+            let refs: HashSet<_> = woken.map(|cluster| cluster.into_kind_unchecked(())).collect();
             stream::iter(
                 refs.into_iter()
                     .map(|obj_ref| Ok(ReconcileRequest { obj_ref, reason: ReconcileReason::Unknown })),

@@ -52,6 +52,7 @@ pub(super) async fn run(
     if memory.uid != live.cluster.metadata.uid {
         *memory = Memory { uid: live.cluster.metadata.uid.clone(), ..Memory::default() };
     }
+    shared.note_interest(cluster, live.cluster.clone());
     let now = Timestamp::now();
     let clock = memory.clock.look(Instant::now(), now, live.answered_at).err();
     memory.notice_another_hand(&live.raw, now);

@@ -19,6 +19,8 @@ pub(crate) struct Grounds<'a> {
     pub(crate) no_majority: Option<String>,
     /// N72: why a whole Node cannot go down even if a single member can.
     pub(crate) shared_machine: Option<Condition>,
+    /// N220: why an eviction fails whatever the site allows.
+    pub(crate) budget_conflict: Option<Condition>,
     /// F15: why the federation lets no member of this site restart.
     pub(crate) lacks_turn: Option<String>,
     /// Why the clock cannot be trusted.
@@ -109,7 +111,12 @@ pub(crate) fn verdicts(grounds: &Grounds<'_>, commitments: &Commitments<'_>) -> 
         }
         let rollout =
             commitments.restarts_next.as_ref().map(|it| unmet(format!("the rollout restarts {it} next")));
-        unless(with_remarks(member, grounds, commitments), grounds.shared_machine.clone().or(rollout))
+        let answer =
+            unless(with_remarks(member, grounds, commitments), grounds.shared_machine.clone().or(rollout));
+        // These reasons promise that a drain will pass.
+        let is_promise =
+            answer.is_true() || matches!(answer.reason, Reason::CatchingUp | Reason::TurnNotRequested);
+        grounds.budget_conflict.clone().filter(|_| is_promise).unwrap_or(answer)
     });
     Verdicts { restart, eviction, machine }
 }

@@ -114,6 +114,11 @@ fn maintenance(cluster: &ClusterId) -> String {
     format!("{}-maintenance", cluster.name)
 }
 
+/// Every budget that the operator may create for the members of a site.
+pub(super) fn names(id: &ClusterId) -> [String; 4] {
+    [id.name.clone(), catching_up(id), guards_catching_up(id), maintenance(id)]
+}
+
 /// Takes a Pod out of the budget that can allow an eviction.
 pub(crate) fn unlabel(pod: &Pod) -> Option<Action> {
     let patch = PatchBuilder::new().test(["metadata", "uid"], pod.uid());
@@ -290,8 +295,7 @@ impl Guard {
     /// The writes that are due. `is_busy`: a member is being held, replaced, removed or restarted.
     pub(crate) fn plan(&self, view: &KubernetesView, state: State, is_busy: bool) -> Vec<Action> {
         let wanted = self.budgets(state, is_busy);
-        let id = &self.cluster;
-        let all = [id.name.clone(), catching_up(id), guards_catching_up(id), maintenance(id)];
+        let all = names(&self.cluster);
         let unwanted = all.iter().filter(|name| wanted.iter().all(|budget| budget.target().name != **name));
         let deletions: Vec<Action> =
             unwanted.filter_map(|name| objects::delete_budget(&self.cluster, view, name)).collect();

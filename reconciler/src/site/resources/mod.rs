@@ -4,6 +4,7 @@ pub(crate) mod admin_token;
 pub(crate) mod clients;
 mod drain_guard;
 pub(crate) mod eviction;
+pub(crate) mod foreign_budget;
 pub(crate) mod foreign_service;
 pub(crate) mod monitoring;
 pub(crate) mod objects;

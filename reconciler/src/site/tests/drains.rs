@@ -303,3 +303,24 @@ fn members_on_claims_and_in_a_pool_share_one_allowance() {
         assert_eq!(evictable(&world), 0, "without {pod}");
     }
 }
+
+#[test]
+fn a_budget_of_someone_else_is_named_if_it_is_the_second_of_a_pod_that_a_drain_evicts() {
+    let conflict = |world: &World, selector: Value| {
+        let mut view = world.kubernetes();
+        let budget = serde_json::from_value(json!({"metadata": {}, "spec": {"selector": selector}})).unwrap();
+        std::sync::Arc::make_mut(&mut view.namespace_budgets)
+            .insert("left-over".to_owned(), std::sync::Arc::new(budget));
+        crate::site::resources::foreign_budget::conflict(&view).map(|it| it.message)
+    };
+    let mut world = site();
+    assert!(conflict(&world, json!({})).unwrap().contains("delete left-over in namespace"));
+    assert_eq!(conflict(&world, Value::Null), None);
+    assert_eq!(conflict(&world, json!({"matchLabels": {"app": "other"}})), None);
+    let of_members = json!({"matchLabels": {"garage.rajsingh.info/tier": "storage"}});
+    assert_eq!(conflict(&world, of_members), None, "a drain skips the Pods of a pool");
+
+    edit(&mut world, &json!({"storage": {"podDisruptionBudget": {"enabled": false}}}));
+    reconcile(&mut world, State::Whole, false);
+    assert_eq!(conflict(&world, json!({})), None);
+}

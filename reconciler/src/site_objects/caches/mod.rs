@@ -34,11 +34,15 @@ use index::{Entry, Owner};
 pub use index::{Index, Objects};
 
 /// A request to reconcile.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Wake {
     /// Reconcile one cluster.
     Cluster(ObjectRef<GarageCluster>),
-    /// Reconcile every cluster, because a Node changed.
+    /// Reconcile the clusters of this namespace.
+    Namespace(String),
+    /// Reconcile the clusters that this Node concerns.
+    Node(String),
+    /// Reconcile every cluster.
     All,
 }
 
@@ -113,6 +117,8 @@ pub(crate) struct Stores {
     pub services: Index<Service>,
     /// PodDisruptionBudgets with that label.
     pub disruption_budgets: Index<PodDisruptionBudget>,
+    /// All PodDisruptionBudgets, under their namespace and an empty name.
+    pub namespace_budgets: Index<PodDisruptionBudget>,
     /// Pods with the label `garage.rajsingh.info/drain-guard`.
     pub drain_guards: Index<Pod>,
 }
@@ -147,17 +153,9 @@ pub(crate) fn start(
             watch_labelled(client, namespace, "Pods", kinds, tasks, wakes.clone(), take)
         },
         ended,
-        nodes: {
-            let index = Index::default();
-            let events = indexed(listed(Api::<Node>::all(client.clone()), ""), &index, |node| Entry {
-                key: key(node),
-                whose: Owner::Of(String::new(), node.clone()),
-            });
-            tasks.spawn(pump(events, "Nodes", wakes.clone(), |node| {
-                Some((Wake::All, node_fingerprint(node)))
-            }));
-            index
-        },
+        nodes: watch_all(Api::<Node>::all(client.clone()), "Nodes", tasks, wakes.clone(), |node| {
+            (Wake::Node(node.name_any()), node_fingerprint(node))
+        }),
         daemon_sets: watch_labelled(client, namespace, "DaemonSets", kinds, tasks, wakes.clone(), |_| ()),
         stateful_sets: watch_labelled(client, namespace, "StatefulSets", kinds, tasks, wakes.clone(), |_| ()),
         claims: watch_labelled(
@@ -180,6 +178,17 @@ pub(crate) fn start(
             wakes.clone(),
             |_| (),
         ),
+        namespace_budgets: if kinds.contains(&Watched::of::<PodDisruptionBudget>()) {
+            watch_all(
+                api::<PodDisruptionBudget>(client, namespace),
+                "all PodDisruptionBudgets",
+                tasks,
+                wakes.clone(),
+                |budget| (Wake::Namespace(key(budget).0), hash(&budget.metadata.generation)),
+            )
+        } else {
+            Index::unwatched()
+        },
         // They are of no use without the budgets.
         drain_guards: if kinds.contains(&Watched::of::<PodDisruptionBudget>()) {
             watch_by(label::DRAIN_GUARD, client, namespace, "guard Pods", tasks, wakes.clone(), |_| ())
@@ -272,6 +281,23 @@ fn of_garage_node(node: &DeserializeGuard<GarageNode>) -> Entry<GarageNode> {
 fn key(object: &impl Resource) -> (String, String) {
     let meta = object.meta();
     (meta.namespace.clone().unwrap_or_default(), meta.name.clone().unwrap_or_default())
+}
+
+/// Watches the objects of a kind whoever owns them, and indexes them under an empty name.
+fn watch_all<K>(
+    api: Api<K>,
+    kind: &'static str,
+    tasks: &mut Tasks,
+    wakes: mpsc::Sender<Wake>,
+    fingerprint: fn(&K) -> (Wake, u64),
+) -> Index<K>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+    let index = Index::default();
+    let read = |object: &K| Entry { key: key(object), whose: Owner::Of(String::new(), object.clone()) };
+    tasks.spawn(pump(indexed(listed(api, ""), &index, read), kind, wakes, move |it| Some(fingerprint(it))));
+    index
 }
 
 /// Watches the objects of a kind that have a cluster label. The cache is empty if the kind is not in `kinds`. `also`
@@ -500,6 +526,7 @@ pub(crate) async fn filled(
         one("PersistentVolumeClaims", &mut stores.claims.filled().boxed()).await?;
         one("ConfigMaps", &mut stores.config_maps.filled().boxed()).await?;
         one("Services", &mut stores.services.filled().boxed()).await?;
+        one("PodDisruptionBudgets", &mut stores.namespace_budgets.filled().boxed()).await?;
         one("PodDisruptionBudgets", &mut stores.disruption_budgets.filled().boxed()).await
     };
     discarding_triggers(wakes, all).await

@@ -49,6 +49,7 @@ pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> Kubernetes
         config_maps: stores.config_maps.of(&namespace, &name),
         services: stores.services.of(&namespace, &name),
         disruption_budgets: stores.disruption_budgets.of(&namespace, &name),
+        namespace_budgets: stores.namespace_budgets.of(&namespace, ""),
         drain_guards: stores.drain_guards.of(&namespace, &name),
         secrets: BTreeMap::new(),
         unread: None,

@@ -51,6 +51,7 @@ fn endpoints_on_nodes_that_are_not_ready_come_last_and_of_the_others_the_oldest_
         config_maps: Arc::default(),
         services: Arc::default(),
         disruption_budgets: Arc::default(),
+        namespace_budgets: Arc::default(),
         drain_guards: Arc::default(),
         secrets: [("admin".to_owned(), read(json!({"data": {"token": "eA=="}})))].into(),
         unread: None,

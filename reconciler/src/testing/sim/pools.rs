@@ -252,6 +252,7 @@ impl World {
             config_maps: Arc::new(self.map(Kind::ConfigMap)),
             services: Arc::new(self.map(Kind::Service)),
             disruption_budgets: Arc::new(self.map(Kind::PodDisruptionBudget)),
+            namespace_budgets: Arc::new(self.map(Kind::PodDisruptionBudget)),
             secrets: self.map(Kind::Secret),
         }
     }

@@ -168,6 +168,7 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
             config_maps: Index::default(),
             services: Index::default(),
             disruption_budgets: Index::default(),
+            namespace_budgets: Index::default(),
             drain_guards: Index::default(),
         },
         settings: Settings {
@@ -176,6 +177,7 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
         },
         metrics,
         memories: Mutex::default(),
+        interests: std::sync::Mutex::default(),
     })
 }
 
