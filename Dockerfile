@@ -7,6 +7,8 @@ WORKDIR /src
 # The list of dependencies goes into the binaries, where scanners and the SBOM find it.
 RUN cargo install cargo-auditable --version 0.7.7 --locked
 COPY . .
+# The programs record it.
+ARG HOLDFAST_COMMIT
 RUN rustup component add llvm-tools && CARGO_BUILD="cargo auditable build" image/build.sh /out
 
 # glibc and libgcc, no shell, no package manager.

@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
 #[derive(Debug, Parser)]
-#[command(name = "garage-holdfast", version, arg_required_else_help = true)]
+#[command(name = "garage-holdfast", version = garage_holdfast::VERSION, arg_required_else_help = true)]
 #[command(after_help = "Examples:
   # Validate manifests before you apply them
   garage-holdfast lint site-a.yaml

@@ -122,7 +122,8 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
     }
 
     // Leadership: one replica reconciles, rotates and injects.
-    let me = format!("{}_{:08x}", args.pod_name, std::process::id() ^ started());
+    // `kubectl holdfast version` reads the last part.
+    let me = format!("{}_{:08x}_{}", args.pod_name, std::process::id() ^ started(), garage_holdfast::VERSION);
     let leases: Api<Lease> = Api::namespaced(client.clone(), &args.pod_namespace);
     let election = Election::new(leases, &args.lease, &me, Timing::default());
     let leadership = election.leadership();
@@ -234,7 +235,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
     let observable = Observable { registry, missing };
     parts.spawn(crate::metrics::serve(args.metrics_listen, observable, shutdown.clone()));
 
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), webhooks = %args.webhook_listen, metrics = %args.metrics_listen, "started");
+    tracing::info!(version = garage_holdfast::VERSION, webhooks = %args.webhook_listen, metrics = %args.metrics_listen, "started");
     supervise(parts, endless, watches, shutdown).await
 }
 

@@ -89,7 +89,9 @@ jobs:
         uses: docker/build-push-action@v6
         with:
           context: .
-          build-args: VERSION=${{ env.VERSION }}
+          build-args: |
+            VERSION=${{ env.VERSION }}
+            HOLDFAST_COMMIT=${{ github.sha }}
           labels: org.opencontainers.image.source=${{ github.server_url }}/${{ github.repository }}
           platforms: linux/${{ matrix.architecture }}
           # The signed SBOM is attested below, so the index contains only the two platforms.

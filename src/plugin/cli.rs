@@ -12,7 +12,7 @@ use crate::operands::{OfMember, OfRequest, OfSite};
 /// Exit codes: 0 success; 1 read or write error; 2 invalid command line; 3 an administrator must act, or the request was refused; 4
 /// timeout; 5 nothing to wait for.
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-holdfast", bin_name = "kubectl holdfast", version, arg_required_else_help = true)]
+#[command(name = "kubectl-holdfast", bin_name = "kubectl holdfast", version = garage_holdfast::VERSION, arg_required_else_help = true)]
 #[command(after_help = "Examples:
   # Show every site
   kubectl holdfast status -A
@@ -37,7 +37,7 @@ pub(crate) struct Target {
     /// Namespace [default: the namespace of the kubeconfig context]
     #[arg(short = 'n', long, global = true)]
     pub namespace: Option<String>,
-    /// Show sites in all namespaces (status only)
+    /// Show sites in all namespaces (status and version only)
     #[arg(short = 'A', long, global = true, conflicts_with = "namespace")]
     pub all_namespaces: bool,
     /// Kubeconfig context [default: the current context]
@@ -438,6 +438,22 @@ pub(crate) enum Command {
         /// Shell
         #[arg(value_enum)]
         shell: Shell,
+    },
+    /// Show the versions of the plugin, the operator and each member's Garage
+    ///
+    /// A member's version is the one that the operator saw last.
+    #[command(after_help = "Examples:
+  kubectl holdfast version -n objects site-a
+  # Every site
+  kubectl holdfast version -A")]
+    Version {
+        /// Name of the GarageCluster [default: all in the namespace]
+        cluster: Option<String>,
+        /// Show only the plugin's version, which needs no cluster
+        #[arg(long, conflicts_with = "cluster")]
+        client: bool,
+        #[command(flatten)]
+        operator: Operator,
     },
     /// Write man pages into a directory
     #[command(after_help = "Examples:

@@ -15,7 +15,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         "Manual steps on one member",
         &["hold", "replace-claims", "disk", "restore-snapshot", "release", "replace"],
     ),
-    ("Setup and help", &["migrate", "completions", "man", "help"]),
+    ("Setup and help", &["migrate", "version", "completions", "man", "help"]),
 ];
 
 /// The command line with that help.

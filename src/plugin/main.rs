@@ -28,6 +28,7 @@ mod request;
 mod restore;
 mod table;
 mod verdict;
+mod version;
 mod wait;
 
 use std::io::{IsTerminal as _, Write as _};
@@ -118,7 +119,12 @@ fn end(result: Result<(), Failure>) -> ExitCode {
 
 fn run(cli: cli::Cli) -> Result<(), Failure> {
     use cli::Command;
+    if matches!(cli.command, Command::Version { .. }) {
+        // Also if no cluster can be reached.
+        print(&format!("Plugin:   {}\n", garage_holdfast::VERSION))?;
+    }
     match cli.command {
+        Command::Version { client: true, .. } => Ok(()),
         Command::Explain { reason } => {
             print(&explain::text(reason.as_deref(), style::Style::of_stdout()).map_err(Failure::error)?)
         }
@@ -137,7 +143,9 @@ fn run(cli: cli::Cli) -> Result<(), Failure> {
 async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(), Failure> {
     use cli::{Command, Goal};
     use request::Mode;
-    if target.all_namespaces && !matches!(command, Command::Status { .. } | Command::Migrate { .. }) {
+    if target.all_namespaces
+        && !matches!(command, Command::Status { .. } | Command::Migrate { .. } | Command::Version { .. })
+    {
         return Err(Failure::with(
             code::USAGE,
             "-A works only with status: other commands act on one GarageCluster, so select its namespace with -n",
@@ -192,6 +200,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Withdraw { of, dry_run } => {
             let (request, cluster) = (of.request()?, of.site(&api).await?);
             Box::pin(withdraw::run(&api, &cluster, request, Mode::of(dry_run, false))).await
+        }
+        Command::Version { cluster, operator, .. } => {
+            Box::pin(version::run(&api, cluster.as_deref(), target.all_namespaces, operator.lease)).await
         }
         Command::Copy(command) => Box::pin(operations::copy::run(&api, &command)).await,
         Command::Cancel(arguments) => Box::pin(cancel::run(&api, &arguments)).await,

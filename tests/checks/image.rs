@@ -123,7 +123,7 @@ fn the_binaries_run_inside_the_image_as_its_user() {
     let version = String::from_utf8(version.stdout).unwrap();
     let labels = &IMAGE.config["config"]["Labels"];
     let labelled = labels["org.opencontainers.image.version"].as_str().unwrap();
-    assert_eq!(version.trim(), format!("garage-holdfast {labelled}"));
+    assert!(version.starts_with(&format!("garage-holdfast {labelled} (commit ")), "{version}");
 
     let crds = run(entrypoint(), &["crds"]);
     assert!(crds.status.success(), "{crds:?}");

@@ -112,6 +112,17 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     let one = plugin(&bed, "status -n objects site-a", 0).await?;
     assert_contains(&one, &["fast/kn-1", "fast/kn-2", "fast/kn-3"]);
     assert!(!one.contains('\u{1b}'), "colours without a terminal: {one}");
+    let own = plugin(&bed, "version --client --kubeconfig /nowhere", 0).await?;
+    let own = own.trim().strip_prefix("Plugin:").ok_or("no version")?.trim();
+    assert!(own.starts_with(concat!(env!("CARGO_PKG_VERSION"), " (commit ")), "{own}");
+    assert_contains(&plugin(&bed, "version", 0).await?, &[&format!("Operator: {own}")]);
+    crate::steps::eventually("the version of each member", async || {
+        let all = plugin(&bed, "version -A", 0).await?;
+        let known =
+            all.lines().filter(|line| line.starts_with("objects/site-a  fast/kn-") && !line.ends_with('-'));
+        if known.count() == 3 { Ok(()) } else { Err(all.into()) }
+    })
+    .await?;
     let sites: Value = serde_json::from_str(&plugin(&bed, "status -A -o json", 0).await?)?;
     assert_eq!(sites.as_array().map(Vec::len), Some(1), "{sites}");
     let yaml: Value = serde_norway::from_str(&plugin(&bed, "status -n objects site-a -o yaml", 0).await?)?;

@@ -149,7 +149,7 @@ fn readme(arguments: &Arguments, now: Timestamp) -> String {
          logs/          at most the last {} lines of each container{since}\n\
          \n\
          {} marks a value that was removed because it is or may be a secret.\n",
-        env!("CARGO_PKG_VERSION"),
+        garage_holdfast::VERSION,
         arguments.tail,
         scrub::REDACTED,
     )
