@@ -137,7 +137,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, member: site-a-storage-1, kubernetes_node: kn-2, volume: data, fault: Errors }
             exp_annotations:
-              runbook: docs/src/runbook-replace-a-disk.md#if-the-disk-or-the-node-is-dead
+              runbook: docs/src/runbook-replace-a-disk.md#a-disk-is-dead
               summary: "The data volume of site-a-storage-1 on Node kn-2 in objects/site-a has failed: Errors."
               description: "Replace it with kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --new data. If it hangs, if several volumes have failed, or with replication factor 1, follow the DisksHealthy condition instead."
       - { eval_time: 12m, alertname: GarageMemberFails, exp_alerts: [] }

@@ -336,7 +336,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            {{- include "holdfast.runbook" (list $ "runbook-replace-a-disk.md#if-the-disk-or-the-node-is-dead") | nindent 12 }}
+            {{- include "holdfast.runbook" (list $ "runbook-replace-a-disk.md#a-disk-is-dead") | nindent 12 }}
             summary: >-
               The {{ `{{ $labels.volume }}` }} volume of {{ `{{ $labels.member }}` }} on Node {{ `{{ $labels.kubernetes_node }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has failed: {{ `{{ $labels.fault }}` }}.
             description: >-

@@ -17,7 +17,7 @@ fn the_application_names_the_chart_and_values_that_it_accepts() {
     let chart = super::root().join(source["path"].as_str().unwrap());
     let Some(documents) = template_of(&chart, &values).unwrap() else { return };
     let pod = &of_kind(&documents, "Deployment")[0]["spec"]["template"]["spec"];
-    assert_eq!(pod["containers"][0]["image"], "registry.example/garage-holdfast:0.1.0");
+    assert_eq!(pod["containers"][0]["image"], "registry.example/garage-holdfast:0.2.0");
 }
 
 #[test]
