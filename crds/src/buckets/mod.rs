@@ -1,6 +1,6 @@
 //! GarageBucket, GarageKey and GarageReferenceGrant: their types, names, access rules and validation.
 //!
-//! `docs/src/rules/buckets.md` gives the reason for each rule.
+//! `docs/src/internals/rules/buckets.md` gives the reason for each rule.
 
 mod admission;
 mod bucket;

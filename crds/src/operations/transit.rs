@@ -1,5 +1,5 @@
 //! `status.blockTransit`: which nodes may still have blocks to hand over after a layout change. The rules are in
-//! `docs/src/rules/transit.md`.
+//! `docs/src/internals/rules/transit.md`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

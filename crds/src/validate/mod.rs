@@ -1,4 +1,4 @@
-//! The admission rules, as pure functions over plain data. `docs/src/rules/admission.md` gives the reason for each.
+//! The admission rules, as pure functions over plain data. `docs/src/internals/rules/admission.md` gives the reason for each.
 //!
 //! The webhook runs them at apply time. The reconciler runs them again before it acts, so a bad request has no effect even
 //! if the webhook was down. A caller takes these steps:

@@ -1,4 +1,4 @@
-//! What one reconciliation observed, as plain data. The rules are O1 to O9 in `docs/src/rules/proof.md`.
+//! What one reconciliation observed, as plain data. The rules are O1 to O9 in `docs/src/internals/rules/proof.md`.
 //!
 //! Nothing here makes a decision. A missing value is never zero: it is `None`, or an `Err` that says what did not
 //! answer.

@@ -178,7 +178,6 @@ fn problems(files: &Files) -> Vec<String> {
 
 /// Whether a document exists relative to the citing file, the repository root or one of the books.
 fn is_there(path: &str, name: &str, files: &Files) -> bool {
-    let name = name.replace("docs/src/rules/", "docs/src/internals/rules/");
     let mut beside: Vec<&str> = path.split('/').collect();
     beside.pop();
     [beside, vec![], vec!["docs", "src"], vec!["docs", "src", "internals"]].into_iter().any(|mut at| {

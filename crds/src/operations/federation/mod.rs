@@ -1,4 +1,4 @@
-//! What the sites of a federation tell each other, and the requests about their turn. The rules are in `docs/src/rules/federation.md`.
+//! What the sites of a federation tell each other, and the requests about their turn. The rules are in `docs/src/internals/rules/federation.md`.
 
 use std::collections::BTreeSet;
 

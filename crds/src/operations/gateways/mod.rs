@@ -1,4 +1,4 @@
-//! `status.gateways`, and what a spec says about gateways. The rules are in `docs/src/rules/gateways.md`.
+//! `status.gateways`, and what a spec says about gateways. The rules are in `docs/src/internals/rules/gateways.md`.
 
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 //!
 //! [`Stored::activities`] derives one list from the stored objects, and the table in `table.rs` decides about each pair. Admission asks
 //! [`Start::may_be_requested`], the reconciler asks [`Start::may_begin`], and the plugin asks what the webhook would. The rules are in
-//! `docs/src/rules/operations.md`.
+//! `docs/src/internals/rules/operations.md`.
 
 mod activities;
 mod table;

@@ -1,5 +1,5 @@
 //! The removal of a storage member: what requests one, `status.memberRemoval`, and whether the remaining nodes suffice.
-//! The rules are in `docs/src/rules/removal.md`.
+//! The rules are in `docs/src/internals/rules/removal.md`.
 
 pub mod fit;
 mod request;

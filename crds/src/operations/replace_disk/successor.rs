@@ -1,4 +1,4 @@
-//! A replacement that adds a successor first, and then removes the member. Its rules are in `docs/src/rules/successor.md`.
+//! A replacement that adds a successor first, and then removes the member. Its rules are in `docs/src/internals/rules/successor.md`.
 //!
 //! `status.groupMembers` says which two members share a place, and the record says which of them leaves.
 

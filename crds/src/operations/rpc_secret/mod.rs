@@ -1,4 +1,4 @@
-//! The change of a site's RPC secret: its request and its record. The rules are in `docs/src/rules/rpc-secret.md`.
+//! The change of a site's RPC secret: its request and its record. The rules are in `docs/src/internals/rules/rpc-secret.md`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
 //! Runs members on PersistentVolumeClaims. Each member is a GarageNode with one StatefulSet of a single replica, under the names
-//! that garage-operator uses. The rules are in `docs/src/rules/claims.md`.
+//! that garage-operator uses. The rules are in `docs/src/internals/rules/claims.md`.
 //!
 //! The default group only writes GarageNodes ([`group`]). Everything else follows from a GarageNode, whoever wrote it.
 

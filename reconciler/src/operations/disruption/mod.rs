@@ -1,5 +1,5 @@
 //! The condition `DisruptionAllowed`: whether one more storage node may go down without clients losing reads or writes.
-//! Pure. Its rules, N30 and N31, are in `docs/src/rules/members.md`.
+//! Pure. Its rules, N30 and N31, are in `docs/src/internals/rules/members.md`.
 //!
 //! Rolling reboots and rollouts wait for it. A node that was down catches up through the table comparison that Garage runs
 //! automatically, or through one that `evidence` launches. [`step`] decides whether the nodes have caught up, and `verdicts` what may go down.

@@ -1,4 +1,4 @@
-//! Raises the replication factor. Pure. Its rules are in `docs/src/rules/factor.md`.
+//! Raises the replication factor. Pure. Its rules are in `docs/src/internals/rules/factor.md`.
 //!
 //! Each phase is recorded in `status.factorChange` before it has an effect. `site::updates::factor_change` renders the Pod templates
 //! of the stored phase, and this module restarts the members, applies the layout and decides when a phase ends.

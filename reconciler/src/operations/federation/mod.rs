@@ -1,5 +1,5 @@
 //! Connects the sites of a federation, and lets one of them at a time take a member down. Pure. The rules are in
-//! `docs/src/rules/federation.md`.
+//! `docs/src/internals/rules/federation.md`.
 //!
 //! Each site keeps one report in the ledger in Garage. A reconcile first reads all reports into a [`Survey`], which tells the other
 //! decisions what they may do. After them, [`step`] decides what this site needs of the turn, and what it reports.

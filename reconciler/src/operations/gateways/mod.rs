@@ -1,5 +1,5 @@
 //! Runs gateways: beside the members of a site, or as edge gateways of storage nodes elsewhere. Pure. The rules are in
-//! `docs/src/rules/gateways.md`.
+//! `docs/src/internals/rules/gateways.md`.
 
 mod clients;
 mod connect;

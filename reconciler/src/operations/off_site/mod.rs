@@ -1,5 +1,5 @@
 //! Runs the off-site copy of a site: its CronJob and its key, the Jobs that no schedule starts, and their results. Pure. Its rules are in
-//! `docs/src/rules/off-site.md`.
+//! `docs/src/internals/rules/off-site.md`.
 //!
 //! The work itself is done by `garage-holdfast copy`, in the Pods of those Jobs.
 

@@ -1,4 +1,4 @@
-//! The full-redundancy proof as pure steps. Its rules are in `docs/src/rules/proof.md` and `federation.md`.
+//! The full-redundancy proof as pure steps. Its rules are in `docs/src/internals/rules/proof.md` and `federation.md`.
 //!
 //! In each reconciliation, the caller must:
 //!

@@ -1,5 +1,5 @@
 //! Follows a rolling rebuild: which members remain, whose turn may begin, and when it is complete. Pure. Its rules are in
-//! `docs/src/rules/rebuild.md`.
+//! `docs/src/internals/rules/rebuild.md`.
 //!
 //! Each turn is a disk replacement, which `replace_disk` begins and carries out.
 

@@ -1,5 +1,5 @@
 //! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D17 are in
-//! `docs/src/rules/removal.md`.
+//! `docs/src/internals/rules/removal.md`.
 //!
 //! ```text
 //! Waiting -> Applying -> Settling -> Moving -> Verifying -> Stopping -> Cleaning -> Removed

@@ -1,5 +1,5 @@
 //! The whole replacement of a member's disks, with the requests and the checks of the single operations. Its rules are H44 to H51 in
-//! `docs/src/rules/hold.md`.
+//! `docs/src/internals/rules/hold.md`.
 //!
 //! [`standing`] says what is to be worked on, [`begin`] plans a new replacement, and [`next`] decides each step; all three are pure.
 //! `reads` reads what they need. The only state is the record on the GarageCluster, and `status.keptVolumes`.

@@ -1,5 +1,5 @@
 //! Applies a change of the spec or of a token, or a requested restart, to the members one at a time. Pure. Its rules are N32 to N39,
-//! N110 and N140 in `docs/src/rules/members.md`.
+//! N110 and N140 in `docs/src/internals/rules/members.md`.
 //!
 //! The workloads of both backends use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
 //! can tolerate the loss of a node (`disruption`). It records each step in `status.memberRollout` before it acts.

@@ -1,4 +1,4 @@
-//! Changes the RPC secret of a site. Its rules are in `docs/src/rules/rpc-secret.md`.
+//! Changes the RPC secret of a site. Its rules are in `docs/src/internals/rules/rpc-secret.md`.
 //!
 //! [`step`] is pure. Each phase derives its actions from the objects, so a crash between any two of them changes nothing.
 

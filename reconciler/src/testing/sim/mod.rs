@@ -4,7 +4,7 @@
 //!
 //! For tests only: it is compiled under `cfg(test)` or the feature `simulation`, never into the operator. The model
 //! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The
-//! behaviour of real Garage is in `docs/src/rules/garage.md`.
+//! behaviour of real Garage is in `docs/src/internals/rules/garage.md`.
 
 pub(crate) mod answers;
 pub mod claims;

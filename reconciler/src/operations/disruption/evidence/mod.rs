@@ -1,5 +1,5 @@
 //! `spec.catchUp: Evidence`: allows the next stop after one table sync and the block checks that follow it. Pure. Its rules, N168 to N174, are in
-//! `docs/src/rules/catch-up.md`.
+//! `docs/src/internals/rules/catch-up.md`.
 //!
 //! The timers of N31 keep running, and this module can only end their wait earlier. The caller stores the record, then performs the
 //! launches, and stores [`CatchUpRecord::launched`] if every node has accepted its own.

@@ -1,4 +1,4 @@
-//! Takes one member out of service and brings it back. Pure. The rules H1 to H19 are in `docs/src/rules/hold.md`.
+//! Takes one member out of service and brings it back. Pure. The rules H1 to H19 are in `docs/src/internals/rules/hold.md`.
 //!
 //! Each reconciliation decides from its observation and from `status.nodeLocalService`. A phase is written before the
 //! action that it announces, and the action runs in a later reconciliation, on fresh facts. A process that is killed

@@ -1,5 +1,5 @@
 //! Replaces a wiped member's identity in one layout version, and updates its records. Pure. The rules R1 to R12 are in
-//! `docs/src/rules/refill.md`.
+//! `docs/src/internals/rules/refill.md`.
 //!
 //! Each reconciliation decides from its observation and from `status.nodeLocalService`. The intent is written before
 //! the layout is changed. From then on, each step follows from the *roles* in Garage and the pins in Kubernetes, never

@@ -1,4 +1,4 @@
-//! A replacement that adds a successor first (A1 to A10 in `docs/src/rules/successor.md`).
+//! A replacement that adds a successor first (A1 to A10 in `docs/src/internals/rules/successor.md`).
 //!
 //! This module creates and checks the successor's claims, and then only advances the record. The default group starts the successor
 //! from the step `Add` on, and the removal moves the data from the step `Move` on.
