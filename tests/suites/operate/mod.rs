@@ -42,6 +42,7 @@ pub(crate) fn suite() -> Suite {
             test!(Ci, the_chart_installs_with_its_defaults_and_its_own_test_passes),
             test!(Ci, the_only_nodes_that_can_run_the_operator_are_drained),
             test!(Ci, the_plugin_shows_and_proves_a_site),
+            test!(Ci, the_plugin_shows_every_version),
             test!(Ci, a_second_budget_is_named_until_it_is_deleted),
             test!(Ci, a_node_without_a_member_causes_no_reconcile),
             test!(Ci, lint_validates_against_the_cluster_what_it_cannot_offline),
@@ -104,14 +105,7 @@ async fn annotations(bed: &Bed, site: &Site) -> Result<Value, Error> {
     Ok(json!(object.metadata.annotations.unwrap_or_default()))
 }
 
-async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
-    let site = site();
-    site.bring_up(&bed).await?;
-    let table = plugin(&bed, "status -n objects", 0).await?;
-    assert_contains(&table, &["site-a", "NotVerified"]);
-    let one = plugin(&bed, "status -n objects site-a", 0).await?;
-    assert_contains(&one, &["fast/kn-1", "fast/kn-2", "fast/kn-3"]);
-    assert!(!one.contains('\u{1b}'), "colours without a terminal: {one}");
+async fn the_plugin_shows_every_version(bed: Arc<Bed>) -> TestResult {
     let own = plugin(&bed, "version --client --kubeconfig /nowhere", 0).await?;
     let own = own.trim().strip_prefix("Plugin:").ok_or("no version")?.trim();
     assert!(own.starts_with(concat!(env!("CARGO_PKG_VERSION"), " (commit ")), "{own}");
@@ -122,7 +116,17 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
             all.lines().filter(|line| line.starts_with("objects/site-a  fast/kn-") && !line.ends_with('-'));
         if known.count() == 3 { Ok(()) } else { Err(all.into()) }
     })
-    .await?;
+    .await
+}
+
+async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
+    let site = site();
+    site.bring_up(&bed).await?;
+    let table = plugin(&bed, "status -n objects", 0).await?;
+    assert_contains(&table, &["site-a", "NotVerified"]);
+    let one = plugin(&bed, "status -n objects site-a", 0).await?;
+    assert_contains(&one, &["fast/kn-1", "fast/kn-2", "fast/kn-3"]);
+    assert!(!one.contains('\u{1b}'), "colours without a terminal: {one}");
     let sites: Value = serde_json::from_str(&plugin(&bed, "status -A -o json", 0).await?)?;
     assert_eq!(sites.as_array().map(Vec::len), Some(1), "{sites}");
     let yaml: Value = serde_norway::from_str(&plugin(&bed, "status -n objects site-a -o yaml", 0).await?)?;

@@ -46,7 +46,7 @@ pub(super) async fn a_second_budget_is_named_until_it_is_deleted(bed: Arc<Bed>) 
                         "spec": {"maxUnavailable": 1, "selector": {}}});
     bed.apply(&budget.to_string()).await?;
     let named = eventually("status names the budget", async || {
-        let status = bed.plugin(&["status", "-n", "objects", "site-a"]).await?.out;
+        let status = bed.plugin(&["status", "-n", "objects", "site-a", "--view", "short"]).await?.out;
         let needs = status.split_once("Needs you").map_or("", |(_, rest)| rest);
         if needs.contains("left-over") { Ok(()) } else { Err(status.into()) }
     })
