@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::installation::{self, Installation};
 use super::inventory::{
     Inventory, annotation, belongs_to, condition, has_pods, is_deleted, is_gateway, items, name, namespace,
-    text, title,
+    stored_version, text, title,
 };
 use super::{image, network, steps};
 
@@ -76,6 +76,15 @@ pub(crate) fn check(inventory: &Inventory) -> Findings {
     }
     for object in inventory.clusters.iter().chain(&inventory.nodes) {
         for field in unsupported(object) {
+            if !field.is_known && is_set_for_previous(inventory, object, &field.path) {
+                found.blockers.push(format!(
+                    "{}: {} is a field of garage-operator that this operator does not have, so its effect would end without notice; \
+                     remove it while garage-operator runs, or stay with that",
+                    title(object),
+                    field.field()
+                ));
+                continue;
+            }
             let list = if field.forbids_migration { &mut found.blockers } else { &mut found.warnings };
             list.push(format!("{}: {field}", title(object)));
         }
@@ -324,6 +333,17 @@ fn other(inventory: &Inventory, object: &Value, found: &mut Findings) {
 
 fn parse(object: &Value) -> Option<Object> {
     Object::parse(text(&object["kind"]), object)
+}
+
+/// Whether the installed CRD describes a field, and the object has another value than its default.
+fn is_set_for_previous(inventory: &Inventory, object: &Value, path: &[String]) -> bool {
+    let Some(crd) = inventory.crd(object["kind"].as_str().unwrap_or_default()) else { return false };
+    let root = (&stored_version(crd)["schema"]["openAPIV3Schema"], object);
+    let (schema, value) = path.iter().fold(root, |(schema, value), key| match key.parse::<usize>() {
+        Ok(index) => (&schema["items"], &value[index]),
+        Err(_) => (&schema["properties"][key], &value[key]),
+    });
+    !schema.is_null() && schema["default"] != *value
 }
 
 fn catalog(inventory: &Inventory) -> Catalog {

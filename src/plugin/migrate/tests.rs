@@ -201,6 +201,20 @@ fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration()
 }
 
 #[test]
+fn a_field_that_only_a_newer_garage_operator_has_forbids_a_migration_unless_it_is_the_default() {
+    let with = |field: &str, value: &str| {
+        checked(|it| {
+            it.crds[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"] = json!({"properties": {"spec": {"properties": {"novelty": {"type": "string", "default": "Usual"}}}}});
+            it.clusters[0]["spec"][field] = json!(value);
+        })
+    };
+    let (verdict, text) = with("novelty", "Other");
+    assert!(verdict == Verdict::Blocked && section(&text, "Blockers").contains("spec.novelty"), "{text}");
+    assert_ne!(with("novelty", "Usual").0, Verdict::Blocked);
+    assert_ne!(with("mistyped", "Other").0, Verdict::Blocked);
+}
+
+#[test]
 fn a_migration_is_complete_only_when_a_running_operator_has_adopted_every_site() {
     assert_eq!(checked(switch).0, Verdict::Adopting);
     let (verdict, text) = checked(adopt);
