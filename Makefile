@@ -107,8 +107,8 @@ COMMA := ,
 measured-program: $(if $(filter file,$(origin PROGRAM)),image)
 
 .PHONY: bench
-bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets (see webhook/benches/README.md for the options)
-	@$(MAKE) --no-print-directory --jobs=1 bench-operator bench-recovery bench-buckets bench-tenants
+bench: ## Measure admission, conversion, proofs, reconciles, refills, buckets and large sites (see webhook/benches/README.md for the options)
+	@$(MAKE) --no-print-directory --jobs=1 bench-operator bench-recovery bench-buckets bench-tenants bench-large bench-standalone
 
 .PHONY: bench-operator
 bench-operator: measured-program
@@ -139,6 +139,16 @@ bench-buckets: measured-program ## Measure only buckets and keys (BUCKETS=50 lim
 bench-tenants: measured-program ## Measure only buckets and keys with a grant for each five (BUCKETS=100,1000,4500 sets the sizes)
 	@tests/assets.sh demo
 	@HOLDFAST_TENANT_BUCKETS=$(or $(BUCKETS),100$(COMMA)1000) HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh tenants_benchmark -- --nocapture
+
+.PHONY: bench-large
+bench-large: measured-program ## Measure only restarts, a rollout, a proof and a successor with 200,000 objects
+	@tests/assets.sh bench
+	@HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh catch_up_large successor_large -- --nocapture
+
+.PHONY: bench-standalone
+bench-standalone: measured-program ## Measure only standalone proofs on 3, 12 and 30 nodes, and beside a resync queue of three million blocks
+	@tests/assets.sh demo
+	@HOLDFAST_PROGRAM="$(PROGRAM)" tests/suite.sh standalone_sizes standalone_long_queue -- --nocapture
 
 .PHONY: ordinary
 ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (default 30) from SEED; PLAN replays a failure
@@ -216,11 +226,8 @@ soak-sites: # The life of a site and of the operator, protection from mistakes, 
 soak-buckets: # Admission, conversion and certificates; buckets, keys and grants
 	tests/suite.sh admission buckets access
 
-soak-standalone: # The commands without Kubernetes, and what the operator's queries cost Garage with a resync queue of three million blocks
-	tests/suite.sh standalone standalone_long_queue
-
-soak-sizes: # Standalone proofs with production waits on 3, 12 and 30 nodes
-	tests/suite.sh standalone_sizes
+soak-standalone: # The commands without Kubernetes
+	tests/suite.sh standalone
 
 soak-proofs: # Proofs on the oldest and newest Garage, and the Garage model against real Garage
 	tests/suite.sh proof model
@@ -231,10 +238,6 @@ soak-waits: # The operator's proof with production waits, on the oldest and newe
 
 soak-evidence: # spec.catchUp: Evidence with production waits, and three drains and reboots on real kubelets
 	tests/suite.sh catch_up catch_up_withheld kubelet_reboots
-
-soak-large: # Restarts, a rollout, a proof and a successor with 200,000 objects
-	tests/assets.sh bench
-	tests/suite.sh catch_up_large successor_large
 
 soak-restores: # Each kind of member after a prune, on a new Kubernetes and from a backup, with a lost and a removed member; off-site copies
 	tests/suite.sh restore kubelet_copies

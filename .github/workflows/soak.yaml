@@ -2,7 +2,7 @@
 name: soak
 on:
   schedule:
-    - cron: "41 1 * * 6"
+    - cron: "41 1 * * *"
   workflow_dispatch:
   # A release needs every part.
   workflow_call:
@@ -17,9 +17,14 @@ jobs:
       names: ${{ steps.list.outputs.names }}
     steps:
       - uses: actions/checkout@v5
+      # Each night runs a seventh of the parts, so that every part runs once a week.
       - id: list
         shell: bash
-        run: make --silent parts | cut -d' ' -f1 | jq -Rnr '"names=\([inputs] | tojson)"' >>"$GITHUB_OUTPUT"
+        env:
+          NIGHTS: ${{ github.event_name == 'schedule' && 7 || 1 }}
+        run: |
+          make --silent parts | awk -v nights="$NIGHTS" -v day="$(date -u +%w)" 'NR % nights == day % nights { print $1 }' |
+            jq -Rnr '"names=\([inputs] | tojson)"' >>"$GITHUB_OUTPUT"
   soak:
     needs: parts
     strategy:

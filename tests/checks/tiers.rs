@@ -94,7 +94,10 @@ fn never_run(files: &Files, soak: &str, bench: &str) -> Vec<String> {
 fn every_test_belongs_to_a_tier_that_runs_it() {
     let files = files();
     assert!(suites(&files).len() > 30);
-    let bench = commands(["bench-recovery", "bench-buckets", "bench-tenants"].map(str::to_owned));
+    let bench = commands(
+        ["bench-recovery", "bench-buckets", "bench-tenants", "bench-large", "bench-standalone"]
+            .map(str::to_owned),
+    );
     let found = never_run(&files, &soak(&files), &bench);
     assert!(found.is_empty(), "{found:#?}\nSee \"Tiers\" in docs/src/internals/tests.md.");
 }

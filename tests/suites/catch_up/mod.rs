@@ -56,5 +56,5 @@ pub(crate) fn withheld() -> Suite {
 
 pub(crate) fn large() -> Suite {
     let options = bed::Options { optimized_garage: true, ..options() };
-    Suite::sequence(options, vec![test!(Soak, restarts::a_site_with_many_objects_is_restarted_and_proven)])
+    Suite::sequence(options, vec![test!(Bench, restarts::a_site_with_many_objects_is_restarted_and_proven)])
 }

@@ -132,13 +132,13 @@ pub(crate) fn suite() -> Suite {
 
 pub(crate) fn long_queue() -> Suite {
     Suite::standalone(vec![test!(
-        Soak,
+        Bench,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
     )])
 }
 
 pub(crate) fn sizes() -> Suite {
-    Suite::standalone(vec![test!(Soak, sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node)])
+    Suite::standalone(vec![test!(Bench, sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node)])
 }
 
 /// Garage processes with some objects, and a place for evidence.

@@ -45,7 +45,7 @@ pub(crate) fn suite() -> Suite {
 
 pub(crate) fn large() -> Suite {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
-    Suite::sequence(options, vec![test!(Soak, the_only_member_hands_over_many_objects)])
+    Suite::sequence(options, vec![test!(Bench, the_only_member_hands_over_many_objects)])
 }
 
 async fn node_status(site: &Fixture, member: &str) -> Result<Value> {
