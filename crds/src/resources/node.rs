@@ -18,7 +18,7 @@ use crate::resources::schema;
 use crate::resources::spec::{
     LocalSecretRef, LoggingSpec, MaintenanceSpec, PodFields, RefillSpeed, SecretKeyRef, ZoneFrom,
 };
-use crate::storage::claims::BoundVolumes;
+use crate::storage::claims::{BoundVolumes, Volumes};
 use crate::text::units::Quantity;
 
 /// The desired state of a GarageNode.
@@ -356,6 +356,11 @@ impl GarageNode {
     pub fn moved_in(&self) -> Option<(NodeId, &str)> {
         let (id, uid) = self.annotation(annotation::node::MOVED_IN)?.trim().split_once('/')?;
         Some((id.parse().ok()?, uid))
+    }
+
+    /// Whether its metadata and its data are two directories of one claim.
+    pub fn has_one_claim(&self) -> bool {
+        Volumes::of_node(self.spec.storage.as_ref()).is_ok_and(|it| it.has_one_claim())
     }
 
     /// The Node on which its recorded identity last ran.

@@ -8,7 +8,7 @@ use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::RPC_IDENTITY_SHA256;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::resources::spec::UpdateStrategyType;
-use holdfast_crds::storage::claims::Volumes;
+use holdfast_crds::storage::claims::{Volumes, disk_name};
 use holdfast_crds::storage::destructive::{DEFAULT_SNAPSHOT_DIRECTORY, has_deleted_data};
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
@@ -162,7 +162,7 @@ fn deleted_files(view: &KubernetesView, pod: &Pod) -> Option<String> {
     let directory =
         value.map_or(Some(DEFAULT_SNAPSHOT_DIRECTORY.to_owned()), |it| serde_json::from_str(it).ok())?;
     let mounts = spec.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten());
-    let data = mounts.filter(|it| is_data_volume(&it.name)).map(|it| it.mount_path.as_str());
+    let data = mounts.filter(|it| is_data_volume(disk_name(it))).map(|it| it.mount_path.as_str());
     has_deleted_data(&directory, data).then(|| format!(
         "it runs with the snapshot directory {directory:?}, in which Garage deletes its own files, so its database may exist only \
          until it stops. See 'Garage has deleted its own files' in the manual"

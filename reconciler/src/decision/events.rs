@@ -74,7 +74,7 @@ pub(super) fn of_plans(input: &Input<'_>, plans: &Plans, next: &NextStatus, plac
         .chunk_by(|a, b| a.member == b.member)
         .filter(|it| it.iter().any(is_new))
     {
-        add(true, DisksReason::DiskFailed.as_str(), &disks::describe(cluster, of_member));
+        add(true, DisksReason::DiskFailed.as_str(), &disks::describe(input.view(), of_member));
     }
     // Without a stored record, as under a CRD that prunes it, the same blocks would be reported in every reconcile.
     for known in cluster.status.iter().flat_map(|status| &status.member_health) {

@@ -78,13 +78,20 @@ pub(crate) fn pod(
         )
     })?;
     let (mut volumes, mut mounts) = (Vec::new(), Vec::new());
-    let needed = disks.iter().filter(|disk| disk.mount == METADATA_MOUNT || disk.mount == holder.mount);
-    for (n, disk) in needed.enumerate() {
-        let (name, mut volume) = (format!("disk-{n}"), disk.source.clone());
+    let needed: Vec<&Disk> =
+        disks.iter().filter(|disk| disk.mount == METADATA_MOUNT || disk.mount == holder.mount).collect();
+    for (n, disk) in needed.iter().enumerate() {
+        // N177: two directories of one claim share a volume.
+        let first = needed.iter().position(|it| it.source == disk.source).unwrap_or(n);
+        let (name, mut volume) = (format!("disk-{first}"), disk.source.clone());
         let is_read_only = choice.dry_run || disk.mount != METADATA_MOUNT;
-        mounts.push(json!({"name": name, "mountPath": disk.mount, "readOnly": is_read_only}));
+        let mut mount = json!({"name": name, "mountPath": disk.mount, "readOnly": is_read_only});
+        if let Some(below) = &disk.sub_path {
+            mount["subPath"] = below.as_str().into();
+        }
+        mounts.push(mount);
         volume["name"] = name.into();
-        volumes.push(volume);
+        volumes.extend((first == n).then_some(volume));
     }
     spec["volumes"] = volumes.into();
     spec["containers"][0]["volumeMounts"] = mounts.into();

@@ -219,6 +219,26 @@ fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
 }
 
 #[test]
+fn two_directories_of_one_claim_are_mounted_from_one_volume() {
+    let mut cluster = cluster(&json!({}), &json!({}));
+    cluster.spec.storage.as_mut().unwrap().metadata_snapshots_dir = Some("/data/data/snapshots".to_owned());
+    let site = SiteView::new(cluster, vec![member(1), member(2)]);
+    let disks =
+        [("/data/metadata", "meta"), ("/data/data", "blocks")].map(|(mount, below)| super::plan::Disk {
+            mount: mount.to_owned(),
+            source: json!({"persistentVolumeClaim": {"claimName": "one"}}),
+            sub_path: Some(below.to_owned()),
+        });
+    let (name, spec) =
+        (request::member_named(&site, "kn-2").unwrap(), json!({"containers": [{"name": "c"}]}));
+    let spec = pod(&site, &name, spec, &disks, &Choice::default(), Timestamp::now()).unwrap().spec.unwrap();
+    let mounts =
+        spec.containers[0].volume_mounts.iter().flatten().map(|it| (&*it.name, it.sub_path.as_deref()));
+    assert_eq!(mounts.collect::<Vec<_>>(), [("disk-0", Some("meta")), ("disk-0", Some("blocks"))]);
+    assert_eq!(spec.volumes.unwrap().len(), 1);
+}
+
+#[test]
 fn the_pod_needs_a_stopped_member_and_mounts_only_what_it_needs() {
     assert!(in_a_pool("Waiting", None).unwrap_err().what.contains("not out of service"));
     assert!(in_a_pool("OutOfService", Some("/tmp/a")).unwrap_err().what.contains("not a subdirectory"));

@@ -344,6 +344,11 @@ pub(crate) static NODE: &[Row] = &[
     run(&["storage"], DURABILITY),
     run(NODE_VOLUMES, CLAIM),
     run(NODE_VOLUMES, &["existingClaim"]),
+    remark(
+        &["storage.metadata", "storage.data"],
+        &["subPath"],
+        "Only with `existingClaim`, in a hand-written GarageNode.",
+    ),
     run(&["storage.dataPaths[]"], &["path", "capacity", "readOnly"]),
     run(&["network"], &["rpcPublicAddr"]),
     run(&["maintenance"], &["suspended"]),

@@ -3,8 +3,9 @@
 //! A GarageNode describes its volumes in `spec.storage`. The default group derives that field from the GarageCluster, so
 //! admission and the reconciler read both forms through [`Volumes`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::VolumeMount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -61,6 +62,8 @@ pub struct Volume {
     pub mount: String,
     /// The claim behind it.
     pub claim: Claim,
+    /// Its directory on an `existingClaim`, if that is not the root.
+    pub sub_path: Option<String>,
     /// The bytes that Garage may put there, if the member has several data directories.
     pub capacity: Option<u64>,
     /// Garage writes no new blocks to it.
@@ -103,6 +106,7 @@ struct Written {
     #[serde(flatten)]
     volume: VolumeSpec,
     existing_claim: Option<String>,
+    sub_path: Option<String>,
     path: Option<String>,
     capacity: Option<Quantity>,
     read_only: Option<bool>,
@@ -145,6 +149,30 @@ impl Written {
             data_source_ref: volume.data_source_ref.clone(),
         })))
     }
+
+    fn sub_path(&self, field: &str, claim: &Claim) -> Result<Option<String>, String> {
+        let Some(path) = self.sub_path.as_deref().filter(|path| clean_path(path) != ".") else {
+            return Ok(None);
+        };
+        if path.starts_with('/') || path.split('/').any(|part| part == "..") {
+            return Err(format!(
+                "{field}.subPath is {}: it must be a relative path without '..'",
+                Quoted(path)
+            ));
+        }
+        match claim {
+            Claim::Existing(_) => Ok(Some(clean_path(path))),
+            Claim::Managed(_) => {
+                Err(format!("{field}.subPath needs existingClaim: name the claim, or remove subPath"))
+            }
+        }
+    }
+}
+
+/// The disk behind a mount of Garage's container: `metadata`, `data` or `data-K`. That is the name of its volume, unless the data is on
+/// the claim of the metadata.
+pub fn disk_name(mount: &VolumeMount) -> &str {
+    if mount.name == "metadata" && mount.mount_path == DiskLayout::DATA_PATH { "data" } else { &mount.name }
 }
 
 fn quantity(text: &str) -> Option<Quantity> {
@@ -175,8 +203,17 @@ impl Volumes {
         let storage = storage.unwrap_or(&Value::Null);
         let plain = |name: &str, mount: &str, default_size| -> Result<Volume, String> {
             let field = format!("storage.{name}");
-            let claim = Written::read(&field, &storage[name])?.claim(&field, default_size)?;
-            Ok(Volume { name: name.into(), mount: mount.into(), claim, capacity: None, read_only: false })
+            let written = Written::read(&field, &storage[name])?;
+            let claim = written.claim(&field, default_size)?;
+            let sub_path = written.sub_path(&field, &claim)?;
+            Ok(Volume {
+                name: name.into(),
+                mount: mount.into(),
+                claim,
+                sub_path,
+                capacity: None,
+                read_only: false,
+            })
         };
         let metadata = plain("metadata", METADATA_MOUNT, Some(DEFAULT_SIZE))?;
         let data = match storage["dataPaths"].as_array().filter(|paths| !paths.is_empty()) {
@@ -198,6 +235,7 @@ impl Volumes {
         let metadata = Volume {
             name: "metadata".into(),
             mount: METADATA_MOUNT.into(),
+            sub_path: written.sub_path("metadata", &claim)?,
             claim,
             capacity: None,
             read_only: false,
@@ -239,11 +277,17 @@ impl Volumes {
         self.data.iter().any(|volume| volume.name != "data")
     }
 
+    /// N177: whether the metadata and the data are two directories of one claim.
+    pub fn has_one_claim(&self) -> bool {
+        self.metadata.managed().is_none()
+            && self.data.iter().any(|volume| volume.claim == self.metadata.claim)
+    }
+
     fn check(&self) -> Result<(), String> {
         if self.data.iter().all(|volume| volume.read_only) {
             return Err("every data path is readOnly, so Garage cannot start: add a writable path".to_owned());
         }
-        let mut claims = BTreeSet::new();
+        let mut claims = BTreeMap::new();
         for (index, volume) in self.all().enumerate() {
             if let Some(other) = self.all().take(index).find(|other| overlap(&other.mount, &volume.mount)) {
                 return Err(format!(
@@ -253,9 +297,14 @@ impl Volumes {
                 ));
             }
             if let Claim::Existing(name) = &volume.claim
-                && !claims.insert(name)
+                && let Some(other) = claims.insert(name, volume)
+                && other.sub_path.as_ref().zip(volume.sub_path.as_ref()).is_none_or(|(a, b)| overlap(a, b))
             {
-                return Err(format!("claim {} is used for two volumes: give each its own", Quoted(name)));
+                return Err(format!(
+                    "claim {} is used for two volumes: give each its own, or give the metadata and the data each a subPath that is not \
+                     inside the other",
+                    Quoted(name)
+                ));
             }
         }
         Ok(())
@@ -281,7 +330,11 @@ impl Volumes {
                     Quoted(&after.mount)
                 ));
             }
-            claim_change(name, &before.claim, &after.claim, is_held, remedies)
+            claim_change(name, &before.claim, &after.claim, is_held, remedies).or_else(|| {
+                (before.sub_path != after.sub_path && !is_held).then(|| {
+                    format!("volume {name} would be another directory of its claim, without its files: set its subPath back")
+                })
+            })
         };
         self.all().filter_map(change).collect()
     }
@@ -334,6 +387,9 @@ fn data_path((index, value): (usize, &Value)) -> Result<Volume, String> {
     if !path.starts_with('/') || clean_path(&path) == "/" {
         return Err(format!("{field}.path is {}: it must be an absolute directory below /", Quoted(&path)));
     }
+    if written.sub_path.as_ref().is_some_and(|it| !it.is_empty()) {
+        return Err(format!("{field} cannot have a subPath: give each data path a whole claim"));
+    }
     let read_only = written.read_only == Some(true);
     let capacity = written.capacity.as_ref().or(written.volume.size.as_ref()).map(Quantity::bytes);
     let capacity = capacity.transpose().map_err(|error| format!("{field}: {error}"))?;
@@ -344,6 +400,7 @@ fn data_path((index, value): (usize, &Value)) -> Result<Volume, String> {
         name: format!("data-{index}"),
         mount: path,
         claim: written.claim(&field, None)?,
+        sub_path: None,
         capacity,
         read_only,
     })
@@ -410,6 +467,7 @@ pub fn group_storage(tier: &StorageTier) -> Result<Value, String> {
             capacity: path.capacity.clone().filter(|capacity| Some(capacity) != volume.size.as_ref()),
             volume,
             existing_claim: None,
+            sub_path: None,
             path: Some(path.path.clone()),
             read_only: path.read_only.filter(|read_only| *read_only),
         });

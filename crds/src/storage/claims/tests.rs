@@ -10,6 +10,10 @@ fn node(storage: &Value) -> Result<Volumes, String> {
     Volumes::of_node(Some(storage))
 }
 
+fn on_one_claim(metadata: &str, data: &str) -> Value {
+    json!({ "metadata": { "existingClaim": "a", "subPath": metadata }, "data": { "existingClaim": "a", "subPath": data } })
+}
+
 #[test]
 fn the_default_group_gives_its_nodes_complete_volumes() {
     let group = tier(&json!({ "data": { "size": "5Gi", "storageClassName": "local" } }));
@@ -53,6 +57,16 @@ fn volumes_that_cannot_keep_data_are_refused_with_the_field() {
         (json!({ "data": { "size": "0" } }), "storage.data.size is 0"),
         (json!({ "data": { "size": [] } }), "storage.data cannot be read"),
         (json!({ "metadata": { "existingClaim": "a" }, "data": { "existingClaim": "a" } }), "two volumes"),
+        (on_one_claim("", "data"), "two volumes"),
+        (on_one_claim("garage/meta", "garage"), "two volumes"),
+        (on_one_claim("data", "./data/"), "two volumes"),
+        (on_one_claim("meta", "../data"), "storage.data.subPath is"),
+        (on_one_claim("/meta", "data"), "storage.metadata.subPath is"),
+        (json!({ "data": { "size": "1Gi", "subPath": "data" } }), "needs existingClaim"),
+        (
+            json!({ "dataPaths": [{ "existingClaim": "a", "size": "1Gi", "subPath": "data" }] }),
+            "cannot have a subPath",
+        ),
         (json!({ "dataPaths": [{ "size": "1Gi", "path": "/data" }] }), "overlap"),
         (json!({ "dataPaths": [{ "existingClaim": "a" }] }), "storage.dataPaths[0] has no size"),
         (json!({ "dataPaths": [{ "size": "1Gi", "readOnly": true }] }), "add a writable path"),
@@ -85,6 +99,9 @@ fn only_changes_that_keep_each_disk_are_allowed() {
         ),
         (json!({ "data": { "size": "1Gi" } }), json!({ "data": { "existingClaim": "x" } }), true, None),
         (json!({ "data": { "size": "1Gi" } }), json!({ "dataPaths": [a] }), true, Some("no longer listed")),
+        (on_one_claim("meta", "data"), on_one_claim("meta/", "./data"), false, None),
+        (on_one_claim("meta", "data"), on_one_claim("meta", "other"), false, Some("another directory")),
+        (on_one_claim("meta", "data"), on_one_claim("meta", "other"), true, None),
         (json!({ "dataPaths": [a] }), json!({ "dataPaths": [a, b] }), false, None),
         (json!({ "dataPaths": [a] }), json!({ "dataPaths": [b, a] }), false, Some("would move")),
     ] {

@@ -12,7 +12,7 @@ use crate::site::desired::model::{OnClaims, Site};
 use crate::site::desired::toml::quoted;
 use crate::site::render::config::{self, MemberConfig};
 use crate::site::render::pod::{self, Mounted};
-use crate::site::render::{garage_toml, labels};
+use crate::site::render::{garage_toml, labels, sub_paths};
 use crate::site::resources::secrets::Ready;
 use crate::site::updates::snapshot_default::INTERVAL;
 
@@ -156,6 +156,7 @@ impl Workload<'_> {
             readiness_probe: member.gateway.as_ref().map(|it| &it.readiness_probe),
         };
         let mut template = pod::template(site, &parts);
+        sub_paths::apply(&mut template["spec"], self.volumes);
         match member.gateway {
             None => separation::add_to_member(&mut template, self.view, member.name()),
             Some(_) => separation::add_to_gateway(&mut template, &self.view.cluster),

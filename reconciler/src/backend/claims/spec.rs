@@ -72,6 +72,18 @@ pub(super) fn member(
 ) -> OnClaims {
     let own = &node.spec;
     let pod = pod_fields(tier.pod, &own.pod);
+    let is_generated =
+        node.owner_references().iter().any(|it| it.uid == site.id.uid && it.controller == Some(true));
+    // N177: the group would create this GarageNode again without its subdirectories.
+    let volumes = volumes.and_then(|volumes| {
+        if is_generated && volumes.all().any(|it| it.sub_path.is_some()) {
+            return Err(
+                "only a hand-written GarageNode can have a subPath: remove it, or set layoutPolicy to Manual"
+                    .to_owned(),
+            );
+        }
+        Ok(volumes)
+    });
     let volumes = extras::check(&pod).and(volumes).inspect_err(|why| {
         let message = format!("the operator does not apply GarageNode {member}: {why}");
         problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
@@ -106,10 +118,7 @@ pub(super) fn member(
         member_name: member,
         uid: node.uid().unwrap_or_default(),
         generation: node.metadata.generation.unwrap_or_default(),
-        is_generated: node
-            .owner_references()
-            .iter()
-            .any(|it| it.uid == site.id.uid && it.controller == Some(true)),
+        is_generated,
         has_own_config: own.network.is_some()
             || own.public_endpoint.is_some()
             || public_address.is_some()

@@ -18,6 +18,7 @@ mod separation;
 mod sizes;
 mod snapshots;
 mod source;
+mod sub_paths;
 mod written;
 
 use holdfast_crds::names::annotation::workload;

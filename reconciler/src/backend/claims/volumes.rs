@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::operations::remedies::{Remedies, Remedy};
-use holdfast_crds::storage::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
+use holdfast_crds::storage::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes, disk_name};
 use holdfast_crds::text::units::{Quantity, amount};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -127,8 +127,14 @@ pub(super) fn of_stateful_set(set: &StatefulSet, wanted: &Volumes) -> Option<Vol
     };
     let mounts = garage.volume_mounts.iter().flatten().filter(|mount| is_disk(&mount.name));
     let all = mounts.filter_map(|mount| {
-        let (name, claim) = (mount.name.clone(), claim(&mount.name)?);
-        Some(Volume { name, mount: mount.mount_path.clone(), claim, capacity: None, read_only: false })
+        Some(Volume {
+            name: disk_name(mount).to_owned(),
+            mount: mount.mount_path.clone(),
+            claim: claim(&mount.name)?,
+            sub_path: mount.sub_path.clone().filter(|path| !path.is_empty()),
+            capacity: None,
+            read_only: false,
+        })
     });
     let (metadata, data): (Vec<Volume>, Vec<Volume>) = all.partition(|volume| volume.name == "metadata");
     Some(Volumes { metadata: metadata.into_iter().next()?, data })

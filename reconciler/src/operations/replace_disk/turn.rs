@@ -5,6 +5,7 @@ use holdfast_crds::operations::removal::fit;
 use holdfast_crds::operations::replace_disk::{DiskRequest, METADATA, Record, Selection, Step};
 use holdfast_crds::reports::conditions::{ConditionType, RebuildReason};
 use holdfast_crds::reports::status::Time;
+use holdfast_crds::resources::node::GarageNode;
 
 use super::backend::claims::{Member, kept};
 use super::begin;
@@ -70,13 +71,14 @@ pub(super) fn plan(site: &SiteView, turn: &Turn, now: Time) -> Result<Record, Er
         );
         return Err(Error::refused(what));
     }
+    let replaces_data = turn.replaces_data || site.record_of(&member).is_some_and(GarageNode::has_one_claim);
     let mut request = DiskRequest::new(member, turn.node_id, String::new());
     let planned = if site.cluster.copies_volumes() {
-        request.new = if turn.keeps_metadata { Selection::Data } else { selection(turn.replaces_data) };
+        request.new = if turn.keeps_metadata { Selection::Data } else { selection(replaces_data) };
         begin::plan_copy(site, &request, now)?
     } else {
         request.add_first = fit::factor(&site.cluster) < 3;
-        request.new = selection(turn.replaces_data || request.add_first);
+        request.new = selection(replaces_data || request.add_first);
         begin::plan(site, &request, machine, Consent::default(), now)?
     };
     if planned.was_held || planned.unverified && !planned.copies {

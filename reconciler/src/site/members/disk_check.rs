@@ -5,6 +5,7 @@ use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
 use holdfast_crds::names::h16;
 use holdfast_crds::reports::conditions::PoolsReason;
 use holdfast_crds::reports::status::Time;
+use holdfast_crds::storage::claims::disk_name;
 use holdfast_crds::storage::start::CHECK_DISKS;
 use holdfast_crds::storage::start::Report;
 use k8s_openapi::api::core::v1::Pod;
@@ -119,7 +120,12 @@ pub(crate) fn check_new_claims(view: &KubernetesView, member: &MemberName) -> Re
         let (pod, _) = found.pods.iter().find(|(pod, _)| pods::member_of(pod).as_ref() == Some(member))?;
         let record = view.garage_nodes.as_ref()?.values().find(|it| it.member().as_ref() == Some(member))?;
         let last_seen = record.status.as_ref().filter(|it| !it.connected)?.last_seen?;
-        let data = pod.spec.as_ref()?.volumes.iter().flatten().filter(|it| is_data_volume(&it.name));
+        let spec = pod.spec.as_ref()?;
+        let mounts = || spec.containers.iter().flat_map(|it| it.volume_mounts.iter().flatten());
+        let has_data = |volume: &str| {
+            is_data_volume(volume) || mounts().any(|it| it.name == volume && is_data_volume(disk_name(it)))
+        };
+        let data = spec.volumes.iter().flatten().filter(|it| has_data(&it.name));
         let created = data.map(|it| {
             view.claims.get(&it.persistent_volume_claim.as_ref()?.claim_name)?.creation_timestamp()
         });

@@ -8,6 +8,7 @@ pub(crate) mod garage_toml;
 pub mod labels;
 pub mod pod;
 pub mod services;
+pub(crate) mod sub_paths;
 
 /// The empty volume that takes the place of the ServiceAccount's token in a container.
 const NO_TOKEN: &str = "holdfast-no-token";

@@ -7,13 +7,12 @@ use holdfast_crds::operations::replace_disk::METADATA;
 use holdfast_crds::reports::conditions::{Condition, DisksReason};
 use holdfast_crds::reports::details::{DiskFault, FailedDisk, FullDisk};
 use holdfast_crds::resources::spec::ConsistencyMode;
-use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::text::list;
 use kube::ResourceExt as _;
 
 use crate::observe::disks::refusing;
 use crate::observe::evaluate::{Disk, Room};
-use crate::observe::{Core, Observation, ZoneRedundancy, evaluate};
+use crate::observe::{Core, KubernetesView, Observation, ZoneRedundancy, evaluate};
 
 /// The most members in a message.
 const NAMED: usize = 3;
@@ -25,7 +24,7 @@ pub(crate) fn condition(observation: &Observation) -> Option<Condition<DisksReas
         let each = disks
             .failed
             .chunk_by(|a, b| a.member == b.member)
-            .map(|it| describe(&observation.kubernetes.cluster, it));
+            .map(|it| describe(&observation.kubernetes, it));
         return Some(Condition::no(DisksReason::DiskFailed, list::separated(each, NAMED, "; ")));
     }
     disks.are_watched.then(|| match &disks.untested[..] {
@@ -35,9 +34,14 @@ pub(crate) fn condition(observation: &Observation) -> Option<Condition<DisksReas
 }
 
 /// The failed volumes of one member, and what to do about them.
-pub(crate) fn describe(cluster: &GarageCluster, failed: &[FailedDisk]) -> String {
+pub(crate) fn describe(view: &KubernetesView, failed: &[FailedDisk]) -> String {
+    let cluster = &view.cluster;
+    let has_one_claim = |member: &str| {
+        view.garage_nodes.as_ref().and_then(|it| it.get(member)).is_some_and(|it| it.has_one_claim())
+    };
     let (member, new) = match failed {
         [] => return String::new(),
+        [first, ..] if has_one_claim(&first.member) => (&first.member, "all"),
         [only] => (&only.member, only.volume.as_str()),
         [first, ..] => {
             (&first.member, if failed.iter().any(|it| it.volume == METADATA) { "all" } else { "data" })

@@ -89,8 +89,7 @@ struct Replacement<'a> {
 impl<'a> Replacement<'a> {
     async fn plan(api: &Cluster, cluster: &str, word: &str, new: &'a Selection) -> Result<Self, Failure> {
         let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
-        new.check(&held.member.name, held.member.mounted.iter().map(|one| one.volume.as_str()))
-            .map_err(|why| Failure::with(code::USAGE, why))?;
+        held.member.check(new)?;
         let mut steps = Vec::new();
         for claim in held.member.selected(new) {
             steps.push((claim.0.clone(), held.step(claim)?));
@@ -209,6 +208,7 @@ pub(crate) async fn access(
         Some(Disk {
             mount: mount.mount_path.clone(),
             source: json!({"persistentVolumeClaim": {"claimName": claim}}),
+            sub_path: mount.sub_path.clone(),
         })
     });
     Ok((helper::spec(&held.member.workload, &metadata.claim, New::Database, image), disks.collect()))

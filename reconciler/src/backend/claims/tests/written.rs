@@ -12,19 +12,19 @@ fn sized() -> Value {
     json!({ "size": "1Gi", "storageClassName": CLASS })
 }
 
-fn add_claim(world: &mut World, name: &str) {
+pub(super) fn add_claim(world: &mut World, name: &str) {
     let claim = json!({ "metadata": { "name": name, "namespace": NAMESPACE }, "spec": {
         "storageClassName": CLASS, "resources": { "requests": { "storage": "1Gi" } } } });
     world.perform(&Action::Create(Object::new(Kind::PersistentVolumeClaim, claim)));
 }
 
-fn add_node(world: &mut World, name: &str, storage: &Value) {
+pub(super) fn add_node(world: &mut World, name: &str, storage: &Value) {
     let spec = json!({ "clusterRef": { "name": NAME }, "zone": name, "capacity": "1Gi", "storage": storage });
     let node = json!({ "metadata": { "name": name, "namespace": NAMESPACE, "generation": 1 }, "spec": spec });
     world.perform(&Action::Create(Object::new(Kind::GarageNode, node)));
 }
 
-fn edit_node(world: &mut World, name: &str, change: impl FnOnce(&mut Value)) {
+pub(super) fn edit_node(world: &mut World, name: &str, change: impl FnOnce(&mut Value)) {
     world.edit(Kind::GarageNode, name, |node| {
         change(&mut node["spec"]);
         node["metadata"]["generation"] = json!(node["metadata"]["generation"].as_i64().unwrap() + 1);

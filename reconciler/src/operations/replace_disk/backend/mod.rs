@@ -90,6 +90,8 @@ pub struct Disk {
     pub mount: String,
     /// Its source, as in a Pod's `volumes`.
     pub source: Value,
+    /// The directory of that source that is mounted, unless it is the root.
+    pub sub_path: Option<String>,
 }
 
 /// The objects behind a member's disks, as they were read.

@@ -42,6 +42,17 @@ fn a_turn_begins_with_a_proof_unless_a_recent_one_is_valid() {
 }
 
 #[test]
+fn a_turn_replaces_both_directories_if_they_are_on_one_claim() {
+    for (data, new) in [("other", "metadata"), ("one", "all")] {
+        let mut world = World::new(CLAIMS);
+        world.members[1]["spec"]["storage"] = json!({
+            "metadata": {"existingClaim": "one", "subPath": "meta"}, "data": {"existingClaim": data, "subPath": "data"},
+        });
+        assert_eq!(begin(&world, 2, 0).unwrap().record().new.to_string(), new);
+    }
+}
+
+#[test]
 fn no_turn_begins_for_a_member_that_is_down_held_or_already_replaced() {
     let world = World::new(CLAIMS);
     assert!(begin(&world.clone().with_down(1), 2, 0).is_err());

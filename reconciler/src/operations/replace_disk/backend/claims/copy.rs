@@ -124,18 +124,20 @@ fn source(claim: &str, volume: &PersistentVolume) -> PersistentVolumeClaim {
 pub(crate) fn extend(spec: &mut Value, member: &Member, record: &Record) {
     let mut pairs = Vec::new();
     for (mounted, _) in member.selected(&record.new) {
-        let (name, path) = (format!("old-{}", mounted.volume), format!("/old/{}", mounted.volume));
+        let name = format!("old-{}", mounted.volume);
         helper::push(
             &mut spec["volumes"],
             json!({"name": name, "persistentVolumeClaim": {"claimName": source_name(&mounted.claim)}}),
         );
-        helper::push(
-            &mut spec["containers"][0]["volumeMounts"],
-            json!({"name": name, "mountPath": path, "readOnly": true}),
-        );
-        pairs.push((path, helper::path(mounted)));
+        for directory in &mounted.directories {
+            let path = format!("/old/{}", directory.name);
+            let mut mount = directory.mount(&name, &path);
+            mount["readOnly"] = true.into();
+            helper::push(&mut spec["containers"][0]["volumeMounts"], mount);
+            pairs.push((path, helper::path(&directory.name)));
+        }
     }
-    let metadata = member.metadata().map_or_default(|(mounted, _)| helper::path(mounted));
+    let metadata = helper::path(METADATA);
     let old_metadata =
         if record.new.includes(METADATA) { format!("/old/{METADATA}") } else { metadata.clone() };
     let stamp = format!("{} {}", record.identity, record.started_at);

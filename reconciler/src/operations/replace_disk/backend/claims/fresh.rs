@@ -26,9 +26,7 @@ pub(crate) fn preview(
     swap: &Swap<'_>,
     volumes: &[PersistentVolume],
 ) -> Result<Preview, Error> {
-    swap.new
-        .check(swap.member, member.mounted.iter().map(|one| one.volume.as_str()))
-        .map_err(Error::usage)?;
+    member.check(swap.new)?;
     let mut preview = Preview::default();
     let old: Vec<_> = member.selected(swap.new).filter_map(|(_, found)| found.volume.clone()).collect();
     for volume in &old {
@@ -82,6 +80,10 @@ pub(super) fn is_taken(volume: &PersistentVolume, claim: &PersistentVolumeClaim)
 pub(crate) fn disks(site: &SiteView, member: &Member, record: &Record, now: Time) -> Disks {
     let swap = record.swap();
     let since = member.stopped(site).permits(swap.member, record.copies || member.keeps_some(Some(swap.new)));
+    // The member can be given other volumes during its hold.
+    let since = since.and_then(|it| {
+        if record.step == Step::Cancel { Ok(it) } else { member.check(swap.new).map(|()| it) }
+    });
     let rearrange = match (record.step, &since) {
         (Step::Cancel, _) => back::next(site, member, &record.old_volumes, now),
         (_, Ok(since)) => Ok(aside::next(site, member, swap.new, *since, now)

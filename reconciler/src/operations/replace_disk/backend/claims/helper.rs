@@ -5,7 +5,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::plan::Mounted;
+use super::plan::{self, Directory, Mounted};
 use crate::operations::replace_disk::backend::disk::{self, New};
 use crate::operations::replace_disk::helper_pod::spec::copy;
 use crate::operations::replace_disk::helper_pod::{DEADLINE_SECONDS, Helper, assign};
@@ -42,7 +42,8 @@ pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value
     copy(&whole, &mut spec, &["nodeSelector"]);
     copy(&whole["affinity"], &mut spec["affinity"], &["nodeAffinity"]);
     spec["volumes"] = json!([{"name": "metadata", "persistentVolumeClaim": {"claimName": claim}}]);
-    spec["containers"][0]["volumeMounts"] = json!([{"name": "metadata", "mountPath": MOUNT_PATH}]);
+    let directories = plan::directories(workload, METADATA).into_iter().filter(|it| it.name == METADATA);
+    spec["containers"][0]["volumeMounts"] = directories.map(|it| it.mount(METADATA, MOUNT_PATH)).collect();
     assign(&mut spec, &disk::on_metadata(new, MOUNT_PATH));
     spec
 }
@@ -86,7 +87,8 @@ pub(crate) fn check(
         }
         required["nodeSelectorTerms"] = terms.into();
     }
-    let new: Vec<String> = mounted.iter().filter(|one| swap.new.includes(&one.volume)).map(path).collect();
+    let new: Vec<String> =
+        directories(mounted).filter(|it| swap.new.includes(&it.name)).map(|it| path(&it.name)).collect();
     require_unused(&mut spec, mounted, &new);
     // It counts from when the Pod has a Node, and covers attaching the volumes.
     spec["activeDeadlineSeconds"] = json!(3 * DEADLINE_SECONDS);
@@ -100,8 +102,8 @@ pub fn for_new_data(
     keep: &[String],
     image: &str,
 ) -> Result<Value, Error> {
-    let data = mounted.iter().filter(|one| one.volume != METADATA);
-    let data: Vec<_> = data.map(|one| (one.volume.clone(), path(one))).collect();
+    let data = directories(mounted).filter(|it| it.name != METADATA);
+    let data: Vec<_> = data.map(|it| (it.name.clone(), path(&it.name))).collect();
     let staying = disk::staying(&data, keep)?;
     let new: Vec<String> =
         data.into_iter().map(|(_, path)| path).filter(|it| !staying.contains(it)).collect();
@@ -110,8 +112,13 @@ pub fn for_new_data(
     Ok(spec)
 }
 
-pub(super) fn path(one: &Mounted) -> String {
-    format!("/volumes/{}", one.volume)
+fn directories(mounted: &[Mounted]) -> impl Iterator<Item = &Directory> {
+    mounted.iter().flat_map(|one| &one.directories)
+}
+
+/// Where these Pods mount the directory with this name.
+pub(super) fn path(name: &str) -> String {
+    format!("/volumes/{name}")
 }
 
 /// Mounts all claims, and has the Pod check those at the paths `new`.
@@ -120,9 +127,14 @@ fn require_unused(spec: &mut Value, mounted: &[Mounted], new: &[String]) {
         .iter()
         .map(|one| json!({"name": one.volume, "persistentVolumeClaim": {"claimName": one.claim}}))
         .collect();
-    spec["containers"][0]["volumeMounts"] =
-        mounted.iter().map(|one| json!({"name": one.volume, "mountPath": path(one)})).collect();
-    let metadata = mounted.iter().find(|one| one.volume == METADATA).map(path).filter(|it| !new.contains(it));
+    let mounts = mounted
+        .iter()
+        .flat_map(|one| one.directories.iter().map(|it| it.mount(&one.volume, &path(&it.name))));
+    spec["containers"][0]["volumeMounts"] = mounts.collect();
+    let metadata = directories(mounted)
+        .find(|it| it.name == METADATA)
+        .map(|it| path(&it.name))
+        .filter(|it| !new.contains(it));
     assign(spec, &disk::require_unused(new, metadata.as_deref()));
 }
 

@@ -158,12 +158,26 @@ impl Member {
 
     /// Whether it uses one of its volumes again if these are replaced.
     pub fn keeps_some(&self, replaced: Option<&Selection>) -> bool {
-        self.mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)))
+        self.mounted.iter().any(|one| !replaced.is_some_and(|new| one.is_selected(new)))
+    }
+
+    /// Refuses a selection that has none of its directories, or only one of two on a claim (N177).
+    pub fn check(&self, new: &Selection) -> Result<(), Error> {
+        let directories = self.mounted.iter().flat_map(|one| &one.directories);
+        new.check(&self.name, directories.map(|it| it.name.as_str())).map_err(Error::usage)?;
+        let is_split =
+            |one: &&Mounted| !one.is_selected(new) && one.directories.iter().any(|it| new.includes(&it.name));
+        self.mounted.iter().find(is_split).map_or(Ok(()), |one| {
+            Err(Error::refused(format!(
+                "{} has its metadata and its data on claim {}, so --new {new} would take both away; use --new all",
+                self.name, one.claim
+            )))
+        })
     }
 
     /// These of its claims.
     pub fn selected<'a>(&'a self, new: &'a Selection) -> impl Iterator<Item = (&'a Mounted, &'a Found)> {
-        self.mounted.iter().zip(&self.found).filter(|(one, _)| new.includes(&one.volume))
+        self.mounted.iter().zip(&self.found).filter(|(one, _)| one.is_selected(new))
     }
 
     /// Its metadata claim.
@@ -173,8 +187,10 @@ impl Member {
 
     /// H31: gives the volumes of these claims the reclaim policy `Retain`, unless they have it.
     pub fn retain(&self, new: &Selection) -> Vec<Action> {
-        let volumes = self.selected(new).filter_map(|(_, found)| found.volume.as_ref());
-        volumes
+        // A rebuild that needs a new metadata volume also replaces the data that is on it.
+        let claims = self.mounted.iter().zip(&self.found).filter(|(one, _)| new.includes(&one.volume));
+        claims
+            .filter_map(|(_, found)| found.volume.as_ref())
             .filter(|volume| !kept::is_retained(volume))
             .map(|volume| Action::Retain(volume.name_any()))
             .collect()

@@ -2,14 +2,15 @@
 
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::names::label::PROTECTED_BY;
-use holdfast_crds::operations::replace_disk::is_storage;
+use holdfast_crds::operations::replace_disk::{Selection, is_storage};
 use holdfast_crds::reports::conditions::OutOfServiceReason;
 use holdfast_crds::reports::status::{ServicePhase, Time};
-use holdfast_crds::storage::claims::Volumes;
+use holdfast_crds::storage::claims::{Volumes, disk_name};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec};
 use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
+use serde_json::{Value, json};
 
 use crate::operations::replace_disk::backend::permit::hold_allows;
 use crate::site_requests::Error;
@@ -25,6 +26,46 @@ pub struct Mounted {
     pub claim: String,
     /// It is an `existingClaim`, which the operator never creates.
     pub existing: bool,
+    /// Garage's directories on it: one, or the metadata and the data (N177).
+    pub directories: Vec<Directory>,
+}
+
+/// A directory of Garage on a claim.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Directory {
+    /// `metadata`, `data` or `data-K`.
+    pub name: String,
+    /// Its path on the claim, unless it is the root.
+    pub sub_path: Option<String>,
+}
+
+impl Directory {
+    /// The entry of `volumeMounts` that shows it at `path`.
+    pub(super) fn mount(&self, volume: &str, path: &str) -> Value {
+        let mut mount = json!({"name": volume, "mountPath": path});
+        if let Some(below) = &self.sub_path {
+            mount["subPath"] = below.as_str().into();
+        }
+        mount
+    }
+}
+
+impl Mounted {
+    /// A claim is replaced only if each of its directories is to be new.
+    pub fn is_selected(&self, new: &Selection) -> bool {
+        self.directories.iter().all(|it| new.includes(&it.name))
+    }
+}
+
+/// Garage's directories on a volume of a StatefulSet's Pod. There is at least one.
+pub(super) fn directories(workload: &StatefulSet, volume: &str) -> Vec<Directory> {
+    let pod = workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());
+    let garage = pod.flat_map(|pod| &pod.containers).filter(|container| container.name == "garage");
+    let mounts = garage.flat_map(|it| it.volume_mounts.iter().flatten()).filter(|it| it.name == volume);
+    let all: Vec<Directory> = mounts
+        .map(|it| Directory { name: disk_name(it).to_owned(), sub_path: it.sub_path.clone() })
+        .collect();
+    if all.is_empty() { vec![Directory { name: volume.to_owned(), sub_path: None }] } else { all }
 }
 
 /// The metadata and data claims of a StatefulSet. A data path that was added later has no claim template, so only the
@@ -33,14 +74,21 @@ pub(crate) fn mounted(workload: &StatefulSet, declared: Option<&Volumes>) -> Vec
     let Some(spec) = &workload.spec else { return Vec::new() };
     let templates = spec.volume_claim_templates.iter().flatten().map(|template| {
         let volume = template.name_any();
-        Mounted { claim: format!("{volume}-{}-0", workload.name_any()), volume, existing: false }
+        let (claim, directories) =
+            (format!("{volume}-{}-0", workload.name_any()), directories(workload, &volume));
+        Mounted { claim, volume, existing: false, directories }
     });
     let volumes = spec.template.spec.iter().flat_map(|pod| pod.volumes.iter().flatten());
     let named = volumes.filter_map(|volume| {
         let claim = volume.persistent_volume_claim.as_ref()?.claim_name.clone();
         let mut managed = declared.into_iter().flat_map(Volumes::all).filter(|it| it.managed().is_some());
         let existing = !managed.any(|it| it.claim_name(&workload.name_any()) == claim);
-        Some(Mounted { volume: volume.name.clone(), claim, existing })
+        Some(Mounted {
+            volume: volume.name.clone(),
+            claim,
+            existing,
+            directories: directories(workload, &volume.name),
+        })
     });
     templates.chain(named).filter(|one| is_storage(&one.volume)).collect()
 }

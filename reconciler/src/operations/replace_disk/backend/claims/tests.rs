@@ -199,7 +199,12 @@ fn the_claim_of_a_data_path_that_was_added_later_is_left_to_the_operator() {
 #[test]
 fn each_state_of_an_interrupted_replacement_has_its_next_step() {
     let step = |existing, claim, volume, recorded| {
-        let mounted = Mounted { volume: "data".to_owned(), claim: "mine".to_owned(), existing };
+        let mounted = Mounted {
+            volume: "data".to_owned(),
+            claim: "mine".to_owned(),
+            existing,
+            directories: Vec::new(),
+        };
         plan::step(&mounted, Found { claim, volume, recorded }, Some(at(10)))
     };
     let bound = || Some(volume("c-1", "Bound"));
@@ -427,4 +432,57 @@ fn only_a_volume_that_was_kept_for_the_claim_is_returned() {
         spec,
         json!({"resources": {"requests": {"storage": "5Gi"}}, "storageClassName": "local", "volumeName": "old"})
     );
+}
+
+/// A stopped member that has both directories on the claim `mine`.
+fn on_one_claim() -> super::Member {
+    let mounts = [("/data/metadata", "meta"), ("/data/data", "blocks")]
+        .map(|(path, below)| json!({"name": "metadata", "mountPath": path, "subPath": below}));
+    let mut set = json!(workload(0));
+    set["spec"]["volumeClaimTemplates"] = json!([]);
+    set["spec"]["template"]["spec"] = json!({
+        "containers": [{"name": "garage", "volumeMounts": mounts}],
+        "volumes": [{"name": "metadata", "persistentVolumeClaim": {"claimName": "mine"}}],
+    });
+    let workload = from_value(set).unwrap();
+    super::Member {
+        name: MemberName::on_claims(MEMBER).unwrap(),
+        mounted: plan::mounted(&workload, None),
+        workload,
+        found: vec![Found { claim: Some(claim(1)), volume: Some(volume("c-1", "Bound")), recorded: None }],
+        old: Vec::new(),
+        sources: Vec::new(),
+        declared: None,
+        has_pod: false,
+        node_exists: true,
+    }
+}
+
+#[test]
+fn a_claim_with_both_directories_is_replaced_only_as_a_whole() {
+    let (site, member) = (held("OutOfService", "Stopped"), on_one_claim());
+    for word in ["metadata", "data", "all"] {
+        let new: Selection = word.parse().unwrap();
+        let refusal = fresh::preview(&site, &member, &Swap::new(&member.name, &new), &[]).err();
+        assert_eq!(refusal.is_some_and(|it| it.what.contains("use --new all")), word != "all", "{word}");
+        assert_eq!(member.selected(&new).count(), usize::from(word == "all"), "{word}");
+    }
+}
+
+#[test]
+fn the_pods_that_work_on_a_claim_with_both_directories_mount_each_of_them() {
+    let member = on_one_claim();
+    let mounts = |spec: &Value| -> Vec<Value> {
+        assert_eq!(spec["volumes"].as_array().unwrap().len(), 1);
+        let all = spec["containers"][0]["volumeMounts"].as_array().unwrap().iter();
+        all.map(|it| json!([it["mountPath"], it["subPath"]])).collect()
+    };
+    let both = [json!(["/volumes/metadata", "meta"]), json!(["/volumes/data", "blocks"])];
+    let swap = Swap::new(&member.name, &Selection::All);
+    let check = helper::check(&member.workload, &member.mounted, &swap, &helper::Nodes::Only("kn-1"), "");
+    assert_eq!(mounts(&check), both);
+    assert_eq!(check.to_string().matches("/volumes/data").count(), 2, "it is mounted and checked: {check}");
+    assert_eq!(mounts(&helper::for_new_data(&member.workload, &member.mounted, &[], "").unwrap()), both);
+    let database = crate::operations::replace_disk::backend::disk::New::Database;
+    assert_eq!(mounts(&helper::spec(&member.workload, "mine", database, "")), [json!(["/metadata", "meta"])]);
 }

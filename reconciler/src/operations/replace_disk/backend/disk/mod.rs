@@ -117,6 +117,7 @@ fn beside_no_garage(
     let disk = |mount: &str, path: &str| Disk {
         mount: mount.to_owned(),
         source: json!({"hostPath": {"path": path, "type": "Directory"}}),
+        sub_path: None,
     };
     let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
     disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
