@@ -398,31 +398,21 @@ pub(crate) enum Command {
     /// Diagnosis.
     #[command(flatten)]
     Diagnose(crate::diagnose::Command),
-    /// Check a migration from garage-operator or from a StatefulSet, print its steps, and confirm the result
+    /// Check a migration from garage-operator, a StatefulSet or a Deployment, print its steps, and confirm the result
     ///
     /// Reads all namespaces and changes nothing. Run it before you install the operator, and again afterwards. Exit codes: 0 nothing
-    /// forbids the migration; 3 do not migrate yet; 5 nothing to migrate.
+    /// forbids the migration; 3 do not migrate yet; 4 timeout; 5 nothing to migrate.
     #[command(after_help = "Examples:
   kubectl holdfast migrate
-  kubectl holdfast migrate --verify
+  kubectl holdfast migrate --verify --wait
   kubectl holdfast migrate --back
 
   # From Garage's Helm chart, or another StatefulSet
-  kubectl holdfast migrate -n garage --statefulset garage")]
-    Migrate {
-        /// Check the way back instead
-        #[arg(long)]
-        back: bool,
-        /// Exit with code 3 unless the migration is complete
-        #[arg(long)]
-        verify: bool,
-        /// The StatefulSet to move.
-        #[command(flatten)]
-        from: crate::migrate::stateful_set::Arguments,
-        /// Where the operator is.
-        #[command(flatten)]
-        operator: Operator,
-    },
+  kubectl holdfast migrate -n garage --statefulset garage --wait
+
+  # From a Deployment
+  kubectl holdfast migrate -n garage --deployment garage --wait")]
+    Migrate(crate::migrate::Arguments),
     /// Explain a condition or a reason, and what to do next
     #[command(after_help = "Examples:
   kubectl holdfast explain MarkerMissing

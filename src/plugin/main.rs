@@ -144,7 +144,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     use cli::{Command, Goal};
     use request::Mode;
     if target.all_namespaces
-        && !matches!(command, Command::Status { .. } | Command::Migrate { .. } | Command::Version { .. })
+        && !matches!(command, Command::Status { .. } | Command::Migrate(_) | Command::Version { .. })
     {
         return Err(Failure::with(
             code::USAGE,
@@ -240,10 +240,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             Box::pin(backend::claims::replace(&api, &of.site(&api).await?, of.member(), &options)).await
         }
         Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,
-        Command::Migrate { back, verify, from, operator } => {
-            let direction = if back { migrate::Direction::Back } else { migrate::Direction::Here };
-            Box::pin(migrate::run(&api, target, &from, direction, verify, operator.lease)).await
-        }
+        Command::Migrate(arguments) => Box::pin(migrate::run(&api, target, &arguments)).await,
         Command::Diagnose(command) => Box::pin(diagnose::run(&api, target, command)).await,
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }

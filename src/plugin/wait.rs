@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A failure must persist this long, because the status may still refer to the previous request.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);
 /// How long an API server outage is tolerated without `--timeout`.
-const MAX_OUTAGE: Duration = Duration::from_secs(120);
+pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// The goal and limits of a wait.
 #[derive(Debug, Clone, Copy)]

@@ -77,7 +77,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         node::MOVED_IN,
         "`IDENTITY/UID`",
-        "GarageNode. Written by `kubectl holdfast migrate --statefulset NAME`: the member takes over this identity from a Pod of another StatefulSet. It has no effect unless its metadata claim has this UID.",
+        "GarageNode. Written by `kubectl holdfast migrate`: the member takes over this identity from a Pod of another StatefulSet or a Deployment. It has no effect unless its metadata claim has this UID.",
     ),
     (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
     (
@@ -214,7 +214,7 @@ pub fn pages() -> Result<Vec<(String, String)>, CrdError> {
         ),
     ];
     let member = " The fields of `spec.storage` mean the same as in a GarageCluster. A volume can \
-                  also name a claim of yours in `existingClaim`.";
+                  also name a claim of yours in `existingClaim`, and `metadata` and `data` a directory of that claim in `subPath`.";
     for (definition, subject, note) in [
         (crd::garage_cluster(None)?, "A site, or a handle for a Garage that runs elsewhere", ""),
         (crd::garage_node()?, "One member of a site", member),

@@ -18,7 +18,7 @@ use super::checks::{self, Findings};
 use super::installation::{self, Installation, KEEP};
 use super::inventory::{Inventory, annotation, condition, items, label_of, name, namespace, text, title};
 use super::steps::{FORCE, FORCE_NOTE, INJECT_CA, Instruction, Tools, step, word, words};
-use super::{Verdict, render};
+use super::{Report, Verdict};
 
 /// Conditions that every supported release of garage-operator maintains.
 const SHARED: [ConditionType; 8] = [
@@ -43,7 +43,7 @@ fn has_own_condition(object: &Value) -> bool {
     own_conditions().any(|kind| !AMBIGUOUS.contains(&kind) && condition(object, kind.as_str()).is_some())
 }
 
-pub(super) fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) {
+pub(super) fn report(inventory: &Inventory, tools: &Tools) -> Report {
     let mut found = Findings::default();
     if inventory.ours_runs() || !inventory.previous_runs() {
         check(inventory, &mut found);
@@ -61,7 +61,7 @@ pub(super) fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) 
         steps.push(tools.confirm("--back --verify"));
         (Verdict::Ready, "Ready to go back. Nothing was changed. Run these steps without a pause:")
     };
-    (verdict, render(&checks::installed(inventory), &found, conclusion, &steps))
+    Report { operators: checks::installed(inventory), found, ..Report::new(verdict, conclusion, steps) }
 }
 
 fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {

@@ -6,23 +6,53 @@ mod checks;
 mod image;
 mod installation;
 mod inventory;
+mod move_in;
 mod network;
-pub(crate) mod stateful_set;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod wait;
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use self::checks::Findings;
 use self::inventory::Inventory;
 use self::steps::{Instruction, Tools};
-use crate::cli::Target;
+use crate::cli::{Operator, Target};
 use crate::cluster::Cluster;
 use crate::freshness::Checker;
-use crate::operator::LeaseName;
 use crate::{Failure, print};
 use holdfast_terminal::code;
+
+/// The arguments of `migrate`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// Check the way back instead
+    #[arg(long)]
+    back: bool,
+    /// Exit with code 3 unless the migration is complete
+    #[arg(long)]
+    verify: bool,
+    /// Wait until the next step is due, something blocks the migration, or it is complete
+    #[arg(long)]
+    wait: bool,
+    /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
+    #[arg(long, value_parser = holdfast_terminal::duration, requires = "wait")]
+    timeout: Option<Duration>,
+    /// The StatefulSet or the Deployment to move.
+    #[command(flatten)]
+    from: move_in::Origin,
+    /// Where the operator is.
+    #[command(flatten)]
+    operator: Operator,
+}
+
+impl Arguments {
+    const fn direction(&self) -> Direction {
+        if self.back { Direction::Back } else { Direction::Here }
+    }
+}
 
 /// How far the migration is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,23 +73,49 @@ pub(crate) enum Direction {
     Back,
 }
 
-/// Prints the report. With `verify`, only a complete migration is a success.
-pub(crate) async fn run(
-    api: &Cluster,
-    target: &Target,
-    from: &stateful_set::Arguments,
-    direction: Direction,
-    verify: bool,
-    lease: Option<LeaseName>,
-) -> Result<(), Failure> {
-    if let Some(name) = &from.stateful_set {
-        return Box::pin(stateful_set::run(api, target, name, from, direction, verify)).await;
+/// The result of one check.
+struct Report {
+    verdict: Verdict,
+    /// What is installed.
+    operators: Vec<String>,
+    found: Findings,
+    conclusion: String,
+    steps: Vec<Instruction>,
+}
+
+/// Prints the report. With `--verify`, only a complete migration is a success.
+pub(crate) async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
+    if let Some(text) = Box::pin(move_in::requested_manifests(api, target, &arguments.from)).await? {
+        return print(&text);
     }
+    let check =
+        async || match Box::pin(move_in::check(api, target, &arguments.from, arguments.direction())).await? {
+            Some(report) => Ok(report),
+            None => Box::pin(check_operators(api, target, arguments)).await,
+        };
+    let (report, is_due) = if arguments.wait {
+        wait::until_due(arguments.timeout, check).await?
+    } else {
+        (check().await?, true)
+    };
+    print(&report.text())?;
+    if !is_due {
+        return Err(Failure::with(
+            code::TIMEOUT,
+            "no step became due in time; run this command again to wait longer",
+        ));
+    }
+    conclude(report.verdict, arguments.verify)
+}
+
+/// Checks the migration from garage-operator, or the way back.
+async fn check_operators(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<Report, Failure> {
+    let (direction, lease) = (arguments.direction(), arguments.operator.lease.clone());
     if target.namespace.is_some() {
         return Err(Failure::with(
             code::USAGE,
-            "migrate checks all namespaces, because all sites share the CRDs and move together; leave out -n, or name a \
-             StatefulSet with --statefulset",
+            "migrate checks all namespaces, because all sites share the CRDs and move together; leave out -n, or name what \
+             runs Garage with --statefulset or --deployment",
         ));
     }
     let mut inventory = Inventory::read(api).await?;
@@ -68,7 +124,7 @@ pub(crate) async fn run(
     if has_no_site && inventory.previous.is_empty() && inventory.webhooks.is_empty() {
         return Err(Failure::with(
             code::NOTHING,
-            "found neither garage-operator nor a GarageCluster; for a Garage that a StatefulSet runs, use --statefulset",
+            "found neither garage-operator nor a GarageCluster; for a Garage without an operator, use --statefulset or --deployment",
         ));
     }
     let has_sites = inventory.has_usable_crd() && !inventory.clusters.is_empty();
@@ -86,12 +142,10 @@ pub(crate) async fn run(
             inventory.doubts.extend(notices);
         }
     }
-    let (verdict, text) = match direction {
+    Ok(match direction {
         Direction::Here => report(&inventory, &Tools::new(target)),
         Direction::Back => back::report(&inventory, &Tools::new(target)),
-    };
-    print(&text)?;
-    conclude(verdict, verify)
+    })
 }
 
 /// The exit code of a report.
@@ -107,7 +161,7 @@ fn conclude(verdict: Verdict, verify: bool) -> Result<(), Failure> {
     }
 }
 
-fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) {
+fn report(inventory: &Inventory, tools: &Tools) -> Report {
     let found = checks::check(inventory);
     let mut steps = steps::remaining(inventory, tools);
     let (verdict, conclusion) = if !found.blockers.is_empty() {
@@ -132,39 +186,55 @@ fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) {
             "The migration is not confirmed yet. Resolve what is waiting for you, then run this command again.",
         )
     } else if !found.pending.is_empty() {
-        (Verdict::Adopting, "The migration is not confirmed yet. Run this command again in a minute.")
+        (Verdict::Adopting, "The migration is not confirmed yet. Run this command again with --wait.")
     } else {
         steps = steps::afterwards(inventory, tools);
         (Verdict::Complete, "The migration is complete.")
     };
-    (verdict, render(&checks::operators(inventory), &found, conclusion, &steps))
+    Report { operators: checks::operators(inventory), found, ..Report::new(verdict, conclusion, steps) }
 }
 
-fn render(operators: &[String], found: &Findings, conclusion: &str, steps: &[Instruction]) -> String {
-    // Names and messages come from the cluster, and must not control the terminal.
-    let plain = |line: &str| line.replace(char::is_control, " ");
-    let mut text = String::new();
-    let sections: [(&str, &[String]); 6] = [
-        ("Operators", operators),
-        ("Sites", &found.sites),
-        ("Warnings", &found.warnings),
-        ("Blockers", &found.blockers),
-        ("Waiting for you", &found.decisions),
-        ("Not confirmed yet", &found.pending),
-    ];
-    for (title, lines) in sections.into_iter().filter(|(_, lines)| !lines.is_empty()) {
-        let _ = writeln!(text, "{title}");
-        for line in lines {
-            let _ = writeln!(text, "  - {}", plain(line));
-        }
-        text.push('\n');
-    }
-    let _ = writeln!(text, "{conclusion}");
-    for (index, Instruction { what, commands }) in steps.iter().enumerate() {
-        let _ = writeln!(text, "\n{}. {}", index + 1, plain(what));
-        for command in commands {
-            let _ = writeln!(text, "     {command}");
+/// Names and messages come from the cluster, and must not control the terminal.
+fn plain(line: &str) -> String {
+    line.replace(char::is_control, " ")
+}
+
+impl Report {
+    fn new(verdict: Verdict, conclusion: &str, steps: Vec<Instruction>) -> Self {
+        Self {
+            verdict,
+            operators: Vec::new(),
+            found: Findings::default(),
+            conclusion: conclusion.to_owned(),
+            steps,
         }
     }
-    text
+
+    fn text(&self) -> String {
+        let Self { operators, found, conclusion, steps, .. } = self;
+        let mut text = String::new();
+        let sections: [(&str, &[String]); 6] = [
+            ("Operators", operators),
+            ("Sites", &found.sites),
+            ("Warnings", &found.warnings),
+            ("Blockers", &found.blockers),
+            ("Waiting for you", &found.decisions),
+            ("Not confirmed yet", &found.pending),
+        ];
+        for (title, lines) in sections.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+            let _ = writeln!(text, "{title}");
+            for line in lines {
+                let _ = writeln!(text, "  - {}", plain(line));
+            }
+            text.push('\n');
+        }
+        let _ = writeln!(text, "{conclusion}");
+        for (index, Instruction { what, commands }) in steps.iter().enumerate() {
+            let _ = writeln!(text, "\n{}. {}", index + 1, plain(what));
+            for command in commands {
+                let _ = writeln!(text, "     {command}");
+            }
+        }
+        text
+    }
 }

@@ -5,7 +5,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::inventory::{Inventory, is_previous, name};
-use super::{Target, Tools, Verdict, back, report};
+use super::{Report, Target, Tools, Verdict, back, report};
 
 const SITE: &str = include_str!("../../../tests/fixtures/migration/site.yaml");
 const MEMBER: &str = include_str!("../../../tests/fixtures/migration/member.yaml");
@@ -65,7 +65,11 @@ fn before() -> Inventory {
 fn checked(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
     let mut inventory = before();
     change(&mut inventory);
-    report(&inventory, &Tools::default())
+    shown(&report(&inventory, &Tools::default()))
+}
+
+fn shown(report: &Report) -> (Verdict, String) {
+    (report.verdict, report.text())
 }
 
 /// Hands an object to this operator's Helm release.
@@ -251,12 +255,14 @@ fn printed_commands_reach_the_checked_cluster_and_quote_what_it_says() {
     for object in [&mut inventory.previous[0], &mut inventory.crds[0]] {
         object["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("a'; b");
     }
-    let (_, text) =
-        report(&inventory, &Tools::new(&Target { context: Some("prod".to_owned()), ..Target::default() }));
+    let text =
+        report(&inventory, &Tools::new(&Target { context: Some("prod".to_owned()), ..Target::default() }))
+            .text();
     assert!(text.contains(r#"helm --kube-context prod uninstall "a'; b" "#), "{text}");
     assert!(text.contains("kubectl --context prod delete"), "{text}");
-    let (_, text) =
-        report(&inventory, &Tools::new(&Target { as_user: Some("ops".to_owned()), ..Target::default() }));
+    let text =
+        report(&inventory, &Tools::new(&Target { as_user: Some("ops".to_owned()), ..Target::default() }))
+            .text();
     assert!(
         text.contains("helm --kube-as-user ops uninstall") && text.contains("kubectl --as ops delete"),
         "{text}"
@@ -265,7 +271,7 @@ fn printed_commands_reach_the_checked_cluster_and_quote_what_it_says() {
 
 #[test]
 fn a_custom_dns_domain_is_carried_over_also_when_the_other_operator_is_already_gone() {
-    let printed = |inventory: &Inventory| report(inventory, &Tools::default()).1;
+    let printed = |inventory: &Inventory| report(inventory, &Tools::default()).text();
     assert!(!printed(&before()).contains("clusterDomain"));
     for args in [json!(["--cluster-domain=k8s.example"]), json!(["--cluster-domain", "k8s.example"])] {
         let mut inventory = before();
@@ -546,7 +552,7 @@ fn a_difference_asks_for_a_review_and_names_the_bucket() {
             json!([{"type": "Adopted", "status": "False", "message": message}]);
     });
     assert!(
-        section(&text, "Waiting for you").contains("on bucket photos") && !text.contains("in a minute"),
+        section(&text, "Waiting for you").contains("on bucket photos") && !text.contains("--wait."),
         "{text}"
     );
 }
@@ -574,7 +580,7 @@ fn checked_back(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
     let mut inventory = before();
     run_here(&mut inventory);
     change(&mut inventory);
-    back::report(&inventory, &Tools::default())
+    shown(&back::report(&inventory, &Tools::default()))
 }
 
 /// garage-operator runs again, and nobody has cleaned up.

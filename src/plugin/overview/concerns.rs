@@ -75,7 +75,7 @@ pub(super) fn next(facts: &Overview<'_>, concerns: &[Concern]) -> String {
             .map(|_| "Do not touch the disk until the operator has processed the request."),
         of(Act).next().map(|_| "Resolve what 'Needs you' lists, from the top."),
         facts.moving_in().map(
-            |_| "Run `kubectl holdfast migrate --statefulset NAME`, which prints the next step of the move.",
+            |_| "Run `kubectl holdfast migrate` with --statefulset or --deployment, which prints the next step of the move.",
         ),
         facts.operations().find_map(|it| facts.condition_of(it)?.next.as_deref()),
         step(Waiting),

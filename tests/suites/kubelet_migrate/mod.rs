@@ -3,6 +3,7 @@
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
 
+mod deployment;
 mod diagnose;
 pub(crate) mod federated;
 mod gateways;
@@ -59,6 +60,9 @@ pub(crate) fn suite() -> Suite {
         test!(Ci, a_report_has_the_site_and_its_logs_and_no_secret),
         test!(Soak, a_migrated_site_gets_the_defaults_in_one_rollout),
         test!(Ci, a_migrated_site_is_deleted_and_keeps_its_claims),
+        test!(Ci, deployment::a_deployment_moves_in_and_back_on_two_claims_and_on_one),
+        test!(Soak, deployment::the_only_member_leaves_its_one_claim_after_the_move),
+        test!(Soak, deployment::a_claim_with_both_directories_is_replaced_as_a_whole),
         test!(Ci, stateful_set::the_only_member_of_a_helm_release_moves_in),
     ])
 }
@@ -344,7 +348,7 @@ async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResu
     assert!(report.contains("helm uninstall garage-operator"), "{report}");
     switch(&bed, &report).await?;
     eventually("the site is adopted, and the bucket waits for a review", async || {
-        let report = migrate(&bed, &[], 0).await?;
+        let report = migrate(&bed, &["--wait", "--timeout=5m"], 0).await?;
         let is_waiting = report.contains("Waiting for you\n  - GarageBucket garage/plain");
         if is_waiting && report.contains("garage/garage: adopted") { Ok(()) } else { Err(report.into()) }
     })

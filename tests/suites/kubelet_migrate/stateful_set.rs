@@ -35,10 +35,12 @@ pub(crate) fn suite() -> Suite {
     ])
 }
 
-/// The release `garage` in the namespace `chart`, and its clients.
-struct Release {
-    admin: Admin,
-    load: Load,
+/// A release `garage`, and its clients.
+pub(super) struct Release {
+    pub admin: Admin,
+    pub load: Load,
+    /// The flag of `migrate` for its workload.
+    flag: &'static str,
     /// The access key ID and the secret of the clients.
     key: [String; 2],
     address: String,
@@ -61,20 +63,25 @@ impl Release {
         let values = json!({"members": members, "image": garage_image(assets::GARAGE), "shellImage": SHELL_IMAGE, "nodeSelector": nodes});
         std::fs::write(bed.root.join("release.json"), values.to_string())?;
         install_chart(bed, &["--create-namespace", "--wait", "--timeout=10m"]).await?;
+        let containers: Vec<String> = (0..members).map(|it| format!("garage-{it} -c garage")).collect();
+        Self::fill(admin, "--statefulset", &containers).await
+    }
 
+    /// Gives the Garage in these containers its layout, a bucket, a key and objects.
+    pub(super) async fn fill(admin: Admin, flag: &'static str, containers: &[String]) -> Result<Self> {
         let garage = async |ordinal: usize, words: &str| {
-            admin.kubectl(&format!("exec garage-{ordinal} -c garage -- /garage {words}")).await
+            admin.kubectl(&format!("exec {} -- /garage {words}", containers[ordinal])).await
         };
-        for ordinal in 0..members {
+        for ordinal in 0..containers.len() {
             let info = eventually("Garage runs", async || {
                 garage(ordinal, r#"json-api GetNodeInfo {"node":"self","body":null}"#).await
             })
             .await?;
             let info: Value = serde_json::from_str(&info)?;
             let id = info["success"].as_object().unwrap().keys().next().unwrap();
-            let ip =
-                admin.kubectl(&format!("get pod garage-{ordinal} -o jsonpath={{.status.podIP}}")).await?;
             if ordinal > 0 {
+                let ip =
+                    admin.kubectl(&format!("get pod garage-{ordinal} -o jsonpath={{.status.podIP}}")).await?;
                 garage(0, &format!("node connect {id}@{ip}:3901")).await?;
             }
             let assign = format!("layout assign {id} -z rack-{ordinal} -c 4.{ordinal}G -t disk-{ordinal}");
@@ -101,14 +108,14 @@ impl Release {
         eventually("every node serves", async || Ok(load.write(10, PACE.object_size).await?)).await?;
         load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
         let layout = serde_json::from_str(&garage(0, "json-api GetClusterLayout").await?)?;
-        Ok(Self { admin, load, key, address, layout })
+        Ok(Self { admin, load, flag, key, address, layout })
     }
 
-    async fn migrate(&self, flags: &[&str]) -> Result<(Option<i32>, String)> {
+    pub(super) async fn migrate(&self, flags: &[&str]) -> Result<(Option<i32>, String)> {
         let output = self
             .admin
             .bed
-            .plugin(&[&["migrate", "-n", "chart", "--statefulset", "garage"], flags].concat())
+            .plugin(&[&["migrate", "-n", &self.admin.site.namespace, self.flag, "garage"], flags].concat())
             .await?;
         let all = output.out + &output.err;
         assert!(!all.contains(&"7c".repeat(8)) && !all.contains(&self.key[1]), "a secret was printed");
@@ -118,23 +125,31 @@ impl Release {
     /// Each report starts several processes in each Pod, so it is not requested every second.
     async fn wait_for_report(&self, flags: &[&str], words: &str) -> Result<String> {
         let attempt = async || -> Result<String> {
-            let (code, report) = self.migrate(flags).await?;
+            let (code, report) = self.migrate(&[flags, &["--wait", "--timeout=5m"]].concat()).await?;
             if code == Some(0) && report.contains(words) { Ok(report) } else { Err(report.into()) }
         };
         Ok(Deadline::new(WITHIN, Duration::from_secs(5)).retry(words, attempt).await?)
     }
 
     /// Waits for a report with steps that says these words, and runs its commands.
-    async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
+    pub(super) async fn follow(&self, flags: &[&str], words: &str) -> Result<String> {
         let report = self.wait_for_report(flags, words).await?;
-        println!("{} {report}", jiff::Timestamp::now().strftime("%T"));
-        for command in commands(&report) {
-            self.admin.bed.shell(&format!("cd {} && {command}", text(&self.admin.bed.root))).await?;
-        }
+        self.run(&report).await?;
         Ok(report)
     }
 
-    async fn pods(&self) -> Result<String> {
+    /// Runs the commands of a report, in a directory for the namespace.
+    pub(super) async fn run(&self, report: &str) -> Result<()> {
+        println!("{} {report}", jiff::Timestamp::now().strftime("%T"));
+        let directory = self.admin.bed.root.join(&self.admin.site.namespace);
+        std::fs::create_dir_all(&directory)?;
+        for command in commands(report) {
+            self.admin.bed.shell(&format!("cd {} && {command}", text(&directory))).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn pods(&self) -> Result<String> {
         let selector = "!garage.rajsingh.info/cluster";
         let old = self
             .admin
@@ -151,6 +166,12 @@ impl Release {
     async fn restore_replicas(&self, replicas: usize, pod: &str) -> Result<()> {
         let before = self.pods().await?;
         self.admin.kubectl(&format!("scale statefulset garage --replicas={replicas}")).await?;
+        self.await_refusal(pod).await?;
+        assert_eq!(self.pods().await?, before);
+        Ok(())
+    }
+
+    pub(super) async fn await_refusal(&self, pod: &str) -> Result<()> {
         eventually("the old Pod is refused", async || {
             let events = self
                 .admin
@@ -162,9 +183,7 @@ impl Release {
                 Err(events.into())
             }
         })
-        .await?;
-        assert_eq!(self.pods().await?, before);
-        Ok(())
+        .await
     }
 
     /// What the API server says to a Pod of the old StatefulSet with this ordinal and this claim, if it refuses that.
@@ -207,7 +226,7 @@ impl Release {
             admin.kubectl(&format!("patch pod garage-node-{ordinal}-0 --type=merge -p {patch}")).await
         };
         set_finalizers(json!(["example.org/slow"])).await?;
-        admin.bed.kubectl(&["delete", "-f", text(&admin.bed.root.join("garage.yaml"))]).await?;
+        admin.bed.kubectl(&["delete", "-f", text(&admin.bed.root.join("chart/garage.yaml"))]).await?;
         self.expect_refusals(ordinal, "still has the identity").await?;
         restore.await?;
         let generation = admin.kubectl("get statefulset garage -o jsonpath={.metadata.generation}").await?;
@@ -231,7 +250,7 @@ impl Release {
     /// Removes the release, and checks that the roles and the Service have stayed.
     async fn finish(&mut self) -> Result<()> {
         self.follow(&[], "Remove the release").await?;
-        self.admin.kubectl("wait --for=jsonpath={.metadata.ownerReferences[0].kind}=GarageCluster service/garage service/garage-headless --timeout=5m").await?;
+        self.admin.kubectl("wait --for=jsonpath={.metadata.ownerReferences[0].kind}=GarageCluster service/garage --timeout=5m").await?;
         assert_eq!(
             self.admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?,
             self.address
@@ -264,6 +283,12 @@ impl Release {
         let restarts = "get pods -l garage.rajsingh.info/node -o jsonpath={.items[*].status.containerStatuses[*].restartCount}";
         assert!(self.admin.kubectl(restarts).await?.split(' ').all(|it| it == "0"));
         self.follow(&["--verify"], "The move is complete").await?;
+        self.admin
+            .kubectl("wait --for=condition=NodeLocalPoolsReady garagecluster/garage --timeout=5m")
+            .await?;
+        let headless =
+            "get service garage-headless -o jsonpath={.metadata.ownerReferences}{.spec.ports[*].port}";
+        assert_eq!(self.admin.kubectl(headless).await?, "3900 3902");
         self.admin.use_generated_token().await
     }
 
@@ -301,10 +326,7 @@ pub(crate) async fn the_only_member_of_a_helm_release_moves_in(bed: Arc<Bed>) ->
     release.admin.read_back(&release.load).await?;
 
     let reinstall = async {
-        release
-            .admin
-            .kubectl("wait --for=delete service/garage service/garage-headless --timeout=5m")
-            .await?;
+        release.admin.kubectl("wait --for=delete service/garage --timeout=5m").await?;
         install_chart(&bed, &[]).await
     };
     release.revert(0, reinstall).await?;
@@ -467,7 +489,7 @@ async fn a_disk_of_the_moved_site_is_replaced(bed: Arc<Bed>) -> TestResult {
     assert_eq!(nodes.shell("kn-2", &find).await?.lines().count(), FIRST_OBJECTS);
 
     // Git still has the manifests from before the replacement.
-    bed.kubectl(&["apply", "-f", text(&bed.root.join("garage.yaml"))]).await?;
+    bed.kubectl(&["apply", "-f", text(&bed.root.join("chart/garage.yaml"))]).await?;
     admin.prove().await?;
     admin.kubectl("wait --for=condition=NodeLocalPoolsReady garagecluster/garage --timeout=5m").await?;
     release.stop_clients().await

@@ -473,7 +473,7 @@ table! {
             "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass."
             [after_first_layout().needs(Rescue)] "If a volume is lost, run " ("replace-disk" Member) ".";
         MovingIn False Working
-            "The site is moving in from another StatefulSet, whose Pods still run some of its nodes."
+            "The site is moving in from another StatefulSet or a Deployment, whose Pods still run some of its nodes."
             "Continue with 'Move in from Garage's Helm chart' in the manual.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."

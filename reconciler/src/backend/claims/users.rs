@@ -61,7 +61,7 @@ pub(crate) fn find(view: &KubernetesView, all: Result<&[Pod], &String>) -> BTree
             let mut used = volumes.filter_map(|it| Some(&it.persistent_volume_claim.as_ref()?.claim_name));
             let claim = used.find(|claim| claims.contains(claim))?;
             let next = if moves_in {
-                "`kubectl holdfast migrate --statefulset NAME` says when to stop it"
+                "`kubectl holdfast migrate` with --statefulset or --deployment says when to stop it"
             } else {
                 "wait until that Pod has ended, or delete it"
             };

@@ -1,4 +1,4 @@
-//! N175: members that take over the claims and the identities of another StatefulSet's Pods. Pure.
+//! N175: members that take over the claims and the identities of another workload's Pods. Pure.
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
@@ -46,8 +46,8 @@ pub(crate) fn holds_layout(
     }
     let message = match core.layout.roles.keys().find(|id| !runs(**id)) {
         Some(id) => format!(
-            "the layout is not changed until every node has moved in, and {} has not; `kubectl holdfast migrate --statefulset NAME` \
-             prints the next step",
+            "the layout is not changed until every node has moved in, and {} has not; `kubectl holdfast migrate` with --statefulset or \
+             --deployment prints the next step",
             id.short()
         ),
         None if core.layout.roles.is_empty() => {

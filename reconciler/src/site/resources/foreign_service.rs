@@ -72,13 +72,13 @@ pub(crate) fn pause(view: &KubernetesView) -> Option<Problem> {
     let why = view.refused_pods.get(KEY).filter(|_| is_new(view) && !moved_in::is_whole_site(view))?;
     let message = format!(
         "this site starts no Pod, because {why}. The clients of another Garage could reach an empty one. Create the site under \
-         another name or in another namespace, or remove that Service. To take that Garage over, use `kubectl holdfast migrate \
-         --statefulset NAME`"
+         another name or in another namespace, or remove that Service. To take that Garage over, use `kubectl holdfast migrate` \
+         with --statefulset or --deployment"
     );
     Some(Problem::new(PoolsReason::ConfigurationInvalid, message))
 }
 
-/// N175: whether the site still shares the Services of the StatefulSet that its members come from.
+/// N175: whether the site still shares the Services of the workload that its members come from.
 pub(crate) fn is_shared(view: &KubernetesView) -> bool {
     view.refused_pods.contains_key(KEY) && moved_in::is_whole_site(view)
 }
@@ -86,8 +86,7 @@ pub(crate) fn is_shared(view: &KubernetesView) -> bool {
 /// A site that has members keeps running.
 pub(crate) fn note(warnings: &mut Vec<String>, view: &KubernetesView) {
     if is_shared(view) {
-        warnings
-            .push("the site uses the Services of another StatefulSet until its move is complete".to_owned());
+        warnings.push("the site uses the Services of its old Pods until its move is complete".to_owned());
     } else if let Some(why) = view.refused_pods.get(KEY).filter(|_| !is_new(view)) {
         warnings.push(format!("{why}, so its clients may reach another Garage or a member that cannot serve them: remove or rename it"));
     }

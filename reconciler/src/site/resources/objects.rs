@@ -35,7 +35,8 @@ pub(crate) fn plan_shared(
         uid: it.uid().unwrap_or_default(),
         dry_run: false,
     }));
-    for wanted in [api, services::headless(site)].into_iter().chain(internal) {
+    let headless = (!has_users_headless_service(&site.id, kubernetes)).then(|| services::headless(site));
+    for wanted in [api].into_iter().chain(headless).chain(internal) {
         if kubernetes.services.contains_key(&wanted.target().name) || !foreign_service::is_shared(kubernetes)
         {
             actions.extend(service(&site.id, wanted, kubernetes, problems));
@@ -44,6 +45,16 @@ pub(crate) fn plan_shared(
     let shared = shared_config(site, ready);
     create_config(&shared, kubernetes, actions);
     BTreeSet::from([shared.target().name])
+}
+
+/// N175: whether the user keeps a headless Service under the name of the site's. It gives the members their DNS names whatever its ports
+/// are. The cache has it only if it has the site's label.
+fn has_users_headless_service(cluster: &ClusterId, kubernetes: &KubernetesView) -> bool {
+    kubernetes.services.get(&cluster.headless_service()).is_some_and(|it| {
+        it.spec.as_ref().is_some_and(|spec| spec.cluster_ip.as_deref() == Some("None"))
+            && it.owner_references().is_empty()
+            && !owners::is_orphan(cluster, &json!(**it))
+    })
 }
 
 /// Creates or updates a Service.

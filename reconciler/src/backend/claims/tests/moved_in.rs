@@ -76,3 +76,18 @@ fn an_old_pod_that_waits_for_a_node_keeps_its_successor_from_starting() {
     let found = claims_in_use(&world.kubernetes(), Ok(&[serde_json::from_value(pod).unwrap()]));
     assert!(found.values().any(|why| why.contains("Pod old-0 uses its claim")), "{found:?}");
 }
+
+#[test]
+fn a_headless_service_with_only_the_label_of_the_site_stays_as_it_is() {
+    let mut world = beside_a_garage();
+    let service = json!({
+        "metadata": {"name": "site-a-headless", "namespace": NAMESPACE, "labels": {label::CLUSTER: NAME, label::APP_MANAGED_BY: "Helm"}},
+        "spec": {"clusterIP": "None", "selector": {label::APP_INSTANCE: NAME}, "ports": [{"name": "s3-api", "port": 3900}]},
+    });
+    world.perform(&Action::Create(Object::new(Kind::Service, service)));
+    let before = world.get(Kind::Service, "site-a-headless").cloned();
+    (0..3).for_each(|ordinal| declare(&mut world, ordinal, false));
+    world.settle();
+    assert_eq!(reported(&world).0, "Converged", "{:?}", reported(&world));
+    assert_eq!(world.get(Kind::Service, "site-a-headless").cloned(), before);
+}

@@ -2,10 +2,13 @@
 
 use holdfast_crds::lint::{self, Offline, Severity};
 use holdfast_crds::names::annotation::node::MOVED_IN;
+use holdfast_crds::names::overlap;
+use holdfast_crds::storage::claims::Volumes;
 use holdfast_crds::text::version::Version;
 use serde_json::{Value, json};
 
 use super::config::{Config, set};
+use super::controller::{self, Controller};
 use super::facts::Facts;
 use super::members::Member;
 use super::workload::{Kind, SECRETS, Source, Workload, value};
@@ -92,7 +95,7 @@ pub(crate) fn objects(
     members: &[Member<'_>],
     found: &mut Findings,
 ) {
-    let (facts, spec, mut blockers) = (workload.facts, &workload.set["spec"], Vec::new());
+    let (facts, spec, mut blockers) = (workload.facts, &workload.object["spec"], Vec::new());
     for when in ["whenScaled", "whenDeleted"]
         .into_iter()
         .filter(|it| spec["persistentVolumeClaimRetentionPolicy"][it] == "Delete")
@@ -103,6 +106,20 @@ pub(crate) fn objects(
         blockers.push(
             "its ordinals do not start at 0, which this command needs; write the GarageNodes yourself"
                 .to_owned(),
+        );
+    }
+    if facts.kind == Controller::Deployment
+        && (spec["replicas"].as_u64() > Some(1) || facts.old_pods().count() > 1)
+    {
+        blockers.push(format!(
+            "Deployment {} has several Pods, which would all run one identity on its claims; scale it to 1, and wait until one Pod is left",
+            facts.name
+        ));
+    }
+    if controller::stop_overlap(facts, workload.object, "").is_some() {
+        found.warnings.push(
+            "a rolling update runs two Pods with one identity, which can damage the metadata; set spec.strategy.type to Recreate before \
+             you change the Pods".to_owned(),
         );
     }
     if facts.inventory.previous_runs() {
@@ -121,7 +138,7 @@ pub(crate) fn objects(
         )
     }));
     for member in members {
-        for claim in &member.claims {
+        for claim in member.distinct_claims() {
             let why = match facts.get("PersistentVolumeClaim", claim) {
                 None => "does not exist; restore it",
                 Some(it) if is_deleted(it) => {
@@ -141,15 +158,19 @@ pub(crate) fn objects(
 
 fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> Option<String> {
     let (pod, node) = (member.old_name(), member.node_name());
-    let revision = &workload.set["status"]["updateRevision"];
-    if member.claims[0] == member.claims[1] {
+    let [metadata, data] =
+        member.sub_paths.each_ref().map(|it| format!("/{}", it.as_deref().unwrap_or_default()));
+    if member.claims[0] == member.claims[1] && overlap(&metadata, &data) {
         return Some(format!(
-            "Pod {pod} has its metadata and its data in one directory; a member needs a claim for each"
+            "Pod {pod} has its metadata at {metadata} and its data at {data} of claim {}, which are inside each other; stop Garage, and move \
+             them into two directories side by side",
+            member.claims[0]
         ));
     }
-    if member.old.is_some_and(|it| it["metadata"]["labels"]["controller-revision-hash"] != *revision) {
+    if member.old.is_some_and(|it| !controller::is_current(workload.facts, workload.object, it)) {
         return Some(format!(
-            "Pod {pod} does not run the current template of the StatefulSet; finish or revert that rollout"
+            "Pod {pod} does not run the current template of the {}; finish or revert that rollout",
+            workload.facts.kind
         ));
     }
     let answer = member.answer().ok();
@@ -164,6 +185,14 @@ fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> O
         return Some(format!(
             "GarageNode {node} does not have claim {} as its data volume; {apply}",
             member.claims[1]
+        ));
+    }
+    let paths = |storage: &Value| {
+        Some(Volumes::of_node(Some(storage)).ok()?.all().map(|it| it.sub_path.clone()).collect::<Vec<_>>())
+    };
+    if paths(&declared["spec"]["storage"]).is_none_or(|it| it != member.sub_paths) {
+        return Some(format!(
+            "GarageNode {node} does not have the subPath of each directory of Pod {pod}; {apply}"
         ));
     }
     let Some((id, _)) = member.declared().filter(|(_, uid)| uid == member.claim_uid()) else {
@@ -202,9 +231,9 @@ pub(crate) fn garage(workload: &Workload<'_>, members: &[Member<'_>], found: &mu
         let outside = layout.roles.iter().filter(|role| members.iter().all(|it| it.id() != Some(role.id)));
         found.blockers.extend(outside.map(|role| {
             let next = if newest.sees(role.id) {
-                "runs outside of the StatefulSet, and this command moves only a whole Garage; remove its role first"
+                format!("runs outside of the {}, and this command moves only a whole Garage; remove its role first", workload.facts.kind)
             } else {
-                "is down; raise the replicas again if it was one of the Pods, or else remove its role"
+                "is down; raise the replicas again if it was one of the Pods, or else remove its role".to_owned()
             };
             format!("node {} of the layout {next}", role.id.short())
         }));

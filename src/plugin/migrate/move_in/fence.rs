@@ -1,4 +1,4 @@
-//! The admission policies that keep a Pod of the old StatefulSet from running beside its member (N176). Pure.
+//! The admission policies that keep a Pod of the old StatefulSet or Deployment from running beside its member (N176). Pure.
 //!
 //! Two Pods on one Node can mount a claim, so nothing else would stop a tool that restores the replicas. The policies are not part
 //! of the site's manifests, because a prune of those would remove them while the members still run.
@@ -6,6 +6,7 @@
 use holdfast_crds::names::{GROUP, h16, label};
 use serde_json::{Value, json};
 
+use super::controller::Controller;
 use super::facts::Facts;
 use super::manifests::documents;
 use super::workload::filtered;
@@ -13,8 +14,11 @@ use crate::migrate::inventory::{name, text};
 use crate::migrate::steps::{Tools, words};
 
 /// The names of the two policies, which their bindings share. The digest keeps the pairs of a namespace and a name apart.
-pub(crate) fn names(Facts { namespace, name, .. }: &Facts) -> [String; 2] {
-    let digest = h16(&format!("{namespace}/{name}"));
+pub(crate) fn names(Facts { namespace, kind, name, .. }: &Facts) -> [String; 2] {
+    let digest = match kind {
+        Controller::StatefulSet => h16(&format!("{namespace}/{name}")),
+        Controller::Deployment => h16(&format!("{namespace}/{name}/{kind}")),
+    };
     ["nodes", "pods"].map(|by| format!("garage-holdfast-moved-{name}-{digest:.8}-{by}"))
 }
 
@@ -33,14 +37,14 @@ pub(crate) fn delete(facts: &Facts, tools: &Tools) -> Option<String> {
 /// The first policy refuses an old Pod while its GarageNode exists, also between two Pods of that member. The second refuses it while
 /// the member's Pod exists, which outlives a deleted GarageNode. Each knows a member by its name or by a claim.
 ///
-/// `None` if neither the StatefulSet nor an earlier policy shows the labels of the old Pods.
+/// `None` if neither their controller nor an earlier policy shows the labels of the old Pods.
 pub(crate) fn manifests(facts: &Facts) -> Option<String> {
-    let Facts { name: set, site, .. } = facts;
+    let Facts { kind, name: old, site, .. } = facts;
     let earlier = facts.fence.iter().map(|it| &it["spec"]["matchConstraints"]["objectSelector"]);
     let selector =
-        facts.set.iter().map(|it| &it["spec"]["selector"]).chain(earlier).find(|it| it.is_object())?;
+        facts.object.iter().map(|it| &it["spec"]["selector"]).chain(earlier).find(|it| it.is_object())?;
     let [by_nodes, by_pods] = names(facts);
-    let member = format!("{} + request.name.substring({})", json!(format!("{site}-node-")), set.len() + 1);
+    let member = format!("{} + {}", json!(format!("{site}-node-")), kind.pod_rules(old).2);
     let uses = |pod: &str, volume: &str, test: &str| {
         format!(
             "{pod}.spec.?volumes.orValue([]).exists({volume}, has({volume}.persistentVolumeClaim) && {test})"
@@ -94,8 +98,8 @@ struct Rule {
 
 impl Rule {
     fn objects(&self, facts: &Facts, old_pods: &Value) -> [Value; 2] {
-        let Facts { namespace, name: set, site, .. } = facts;
-        let pattern = json!(format!("^{}-[0-9]+$", set.replace('.', "[.]")));
+        let Facts { namespace, kind, name, site, .. } = facts;
+        let (key, is_old_pod, _) = kind.pod_rules(name);
         // While the API server cannot read the parameters, it refuses every Pod that the selectors match.
         let labels = filtered(&old_pods["matchLabels"], |_| true);
         let policy = json!({
@@ -104,12 +108,12 @@ impl Rule {
             "matchConstraints": {
                 "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
                 "objectSelector": {"matchLabels": labels, "matchExpressions": [
-                    {"key": "statefulset.kubernetes.io/pod-name", "operator": "Exists"},
+                    {"key": key, "operator": "Exists"},
                     {"key": label::CLUSTER, "operator": "DoesNotExist"},
                 ]},
                 "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
             },
-            "matchConditions": [{"name": "old-pod", "expression": format!("request.name.matches({pattern})")}],
+            "matchConditions": [{"name": "old-pod", "expression": is_old_pod}],
             "validations": [{"expression": format!("!({})", self.refuses), "message": self.message}],
         });
         let binding = json!({

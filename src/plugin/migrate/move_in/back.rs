@@ -1,4 +1,4 @@
-//! The way back to the StatefulSet. Pure.
+//! The way back to the StatefulSet or the Deployment. Pure.
 
 use holdfast_crds::names::{GROUP, label};
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::members::Member;
 use super::steps::{Outcome, Plan, blocked, next, waiting};
 use super::workload::SECRETS;
-use super::{checks, fence};
+use super::{checks, controller, fence};
 use crate::migrate::Verdict;
 use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{is_deleted, label_of, name, text};
@@ -16,9 +16,12 @@ impl Plan<'_> {
     /// The lowest ordinal returns first, because a StatefulSet starts its Pods in order.
     pub(crate) fn back(&self, found: &mut Findings) -> Outcome {
         let (facts, kubectl, set) = (self.facts, self.kubectl(), word(&self.facts.name));
+        let kind = facts.kind.word();
         let created = |it: &Value| text(&it["metadata"]["creationTimestamp"]).to_owned();
         if let Some(service) = facts.all("Service").find(|it| {
+            let is_kept = it["spec"]["clusterIP"] == "None" && it["metadata"]["ownerReferences"].is_null();
             let is_taken = label_of(it, label::CLUSTER) == Some(&facts.site)
+                && !is_kept
                 && facts.cluster().is_none_or(|cluster| created(it) < created(cluster));
             is_taken
                 || label_of(it, label::CLUSTER).is_none()
@@ -78,13 +81,15 @@ impl Plan<'_> {
             .max()
             .unwrap_or_default()
             + 1;
-        let mut commands = Vec::from_iter((!nodes.is_empty()).then(|| delete(&nodes)));
-        commands.push(format!("{kubectl} scale statefulset {set} --replicas={replicas}"));
-        // After refused Pods, the StatefulSet would try again only after minutes, unless it changes.
-        if self.workload.set["spec"]["replicas"] == replicas {
+        // After a rollout whose Pods were refused, two ReplicaSets would each start one.
+        let mut commands = Vec::from_iter(controller::stop_overlap(facts, self.workload.object, &kubectl));
+        commands.extend((!nodes.is_empty()).then(|| delete(&nodes)));
+        commands.push(format!("{kubectl} scale {kind} {set} --replicas={replicas}"));
+        // After refused Pods, the controller would try again only after minutes, unless it changes.
+        if self.workload.object["spec"]["replicas"] == replicas {
             commands.push(format!(
-                "{kubectl} annotate --overwrite statefulset {set} {GROUP}/returning={}",
-                word(text(&self.workload.set["metadata"]["resourceVersion"]))
+                "{kubectl} annotate --overwrite {kind} {set} {GROUP}/returning={}",
+                word(text(&self.workload.object["metadata"]["resourceVersion"]))
             ));
         }
         next(vec![step(
@@ -113,7 +118,7 @@ impl Plan<'_> {
         });
         let commands: Vec<String> = delete.into_iter().chain(fence::delete(facts, self.tools)).collect();
         if commands.is_empty() {
-            return (Verdict::Complete, "The StatefulSet runs every node.".to_owned(), Vec::new());
+            return (Verdict::Complete, format!("The {} runs every node.", facts.kind), Vec::new());
         }
         next(vec![step(
             "Remove the manifests, also from Git. The claims stay, as do any tags on the roles.",

@@ -11,23 +11,13 @@ use super::facts::Facts;
 use super::garage::Answer;
 use super::members::{self, Member};
 use super::removal::after_removal;
-use super::workload::{Source, Workload};
-use super::{fence, manifests, services};
+use super::workload::Workload;
+use super::{controller, fence, manifests, services};
 use crate::migrate::checks::Findings;
 use crate::migrate::installation::{GitOps, Installation};
 use crate::migrate::inventory::{annotation, condition, name, text};
 use crate::migrate::steps::{Instruction, Tools, step, word, words};
-use crate::migrate::{Direction, Verdict, image};
-
-/// The result of one run.
-pub(crate) struct Report {
-    pub verdict: Verdict,
-    pub found: Findings,
-    pub conclusion: String,
-    pub steps: Vec<Instruction>,
-    /// The manifests of the site, if they are known.
-    pub manifests: Option<String>,
-}
+use crate::migrate::{Direction, Report, Verdict, image};
 
 pub(crate) type Outcome = (Verdict, String, Vec<Instruction>);
 
@@ -36,20 +26,21 @@ pub(crate) fn blocked() -> Outcome {
 }
 
 pub(crate) fn waiting(steps: Vec<Instruction>) -> Outcome {
-    (Verdict::Adopting, "Stop no other Pod yet. Run this command again in a minute.".to_owned(), steps)
+    (Verdict::Adopting, "Stop no other Pod yet. Run this command again with --wait.".to_owned(), steps)
 }
 
 pub(crate) fn next(steps: Vec<Instruction>) -> Outcome {
     (
         Verdict::Ready,
-        "This command has changed nothing. Run these steps, and then run it again:".to_owned(),
+        "This command has changed nothing. Run these steps, and then run it again with --wait:".to_owned(),
         steps,
     )
 }
 
-pub(crate) fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Report {
+/// The report, and the manifests of the site if they are known.
+pub(super) fn report(facts: &Facts, tools: &Tools, direction: Direction) -> (Report, Option<String>) {
     let (mut found, mut manifests) = (Findings::default(), None);
-    let outcome = match &facts.set {
+    let outcome = match &facts.object {
         None => after_removal(facts, tools, direction),
         Some(set) => Workload::new(facts, set).and_then(|workload| {
             let config = workload.config();
@@ -74,13 +65,13 @@ pub(crate) fn report(facts: &Facts, tools: &Tools, direction: Direction) -> Repo
         }),
     };
     let (verdict, conclusion, steps) = outcome.unwrap_or_else(|why| {
-        found.blockers.push(format!("StatefulSet {}: {why}", facts.name));
+        found.blockers.push(format!("{} {}: {why}", facts.kind, facts.name));
         blocked()
     });
-    Report { verdict, found, conclusion, steps, manifests }
+    (Report { found, ..Report::new(verdict, &conclusion, steps) }, manifests)
 }
 
-/// A StatefulSet that can be read, and where its nodes run.
+/// A StatefulSet or a Deployment that can be read, and where its nodes run.
 pub(crate) struct Plan<'a> {
     pub facts: &'a Facts,
     pub workload: Workload<'a>,
@@ -95,7 +86,7 @@ impl Plan<'_> {
     }
 
     pub(crate) fn installation(&self) -> Installation<'_> {
-        Installation::new(&self.facts.inventory, "garage", self.workload.set)
+        Installation::new(&self.facts.inventory, "garage", self.workload.object)
     }
 
     fn factor(&self) -> u64 {
@@ -103,11 +94,11 @@ impl Plan<'_> {
     }
 
     fn summary(&self) -> String {
-        let Facts { namespace, name, site, .. } = self.facts;
+        let Facts { namespace, kind, name, site, .. } = self.facts;
         let moved = self.members.iter().filter(|it| it.new.is_some()).count();
         let nodes = count(self.members.len(), "node");
         format!(
-            "StatefulSet {namespace}/{name} has {nodes} and factor {}; GarageCluster {site} runs {moved} of them",
+            "{kind} {namespace}/{name} has {nodes} and factor {}; GarageCluster {site} runs {moved} of them",
             self.factor()
         )
     }
@@ -151,6 +142,7 @@ impl Plan<'_> {
         let is_prepared = is_applied
             && fence::is_complete(facts)
             && uncopied.is_empty()
+            && self.adjust().is_empty()
             && !facts.inventory.ours.is_empty();
         if !is_prepared && (manifests.is_some() || is_applied) {
             return next(self.prepare(&spec, &uncopied, is_applied, found));
@@ -197,6 +189,19 @@ impl Plan<'_> {
         (!commands.is_empty()).then(|| step("If the nodes stay apart, connect them.", commands))
     }
 
+    /// The changes that the old objects need before a Pod is stopped. None of them restarts Garage or affects a client.
+    fn adjust(&self) -> Vec<Instruction> {
+        let (kubectl, services) =
+            (self.kubectl(), services::adjust(&self.workload, self.config, &self.kubectl()));
+        let strategy = controller::stop_overlap(self.facts, self.workload.object, &kubectl).map(|command| {
+            step("Keep the Deployment from running two Pods at once. Make the same change in its manifest or values.", vec![command])
+        });
+        let services = (!services.is_empty()).then(|| {
+            step("Let the Services reach both the old Pods and the members. Make the same change in those that you keep in Git.", services)
+        });
+        strategy.into_iter().chain(services).collect()
+    }
+
     fn prepare(
         &self,
         spec: &Value,
@@ -216,24 +221,19 @@ impl Plan<'_> {
             )];
         }
         steps.extend(self.suspend());
+        steps.extend(self.adjust());
         for Uncopied { kind, source } in uncopied {
             let create = format!(
                 "{kubectl} create secret generic {} --from-file={}=/dev/stdin",
                 word(&kind.copy(&facts.site)),
                 kind.key
             );
-            steps.push(match source {
-                Source::Entry(of, name, key) => {
-                    let decode = if *of == "Secret" { " | base64decode" } else { "" };
-                    let template =
-                        word(&format!("go-template={{{{index .data {}{decode}}}}}", Value::from(*key)));
-                    let read = format!("{kubectl} get {} {} -o {template}", of.to_lowercase(), word(name));
-                    step(
-                        &format!("Copy the {}, so that it outlasts the old installation.", kind.key),
-                        vec![format!("{read} | {create}")],
-                    )
-                }
-                Source::Literal(_) => step(
+            steps.push(match self.workload.read_command(kind, source, &kubectl) {
+                Some(read) => step(
+                    &format!("Copy the {}, so that it outlasts the old installation.", kind.key),
+                    vec![format!("{read} | {create}")],
+                ),
+                None => step(
                     &format!("Give the {} of the old configuration to this command as its input.", kind.key),
                     vec![create],
                 ),
@@ -241,8 +241,8 @@ impl Plan<'_> {
         }
         let print = |what: &str| {
             let (namespace, set, site) = (word(&facts.namespace), word(&facts.name), word(&facts.site));
-            self.tools
-                .plugin(&format!("migrate -n {namespace} --statefulset {set} --name {site} --print {what}"))
+            let flag = facts.kind.word();
+            self.tools.plugin(&format!("migrate -n {namespace} --{flag} {set} --name {site} --print {what}"))
         };
         steps.extend((!fence::is_complete(facts)).then(|| {
             step(
@@ -281,7 +281,7 @@ impl Plan<'_> {
         let claims = self
             .members
             .iter()
-            .flat_map(|it| &it.claims)
+            .flat_map(Member::distinct_claims)
             .filter_map(|it| self.facts.get("PersistentVolumeClaim", it));
         let kept = services::of_old_pods(&self.workload)
             .into_iter()
@@ -296,7 +296,8 @@ impl Plan<'_> {
             kept.join(" ")
         );
         let what = format!(
-            "Suspend the StatefulSet in {tool} until the move is complete, and keep {tool} from pruning its namespace, Services and claims."
+            "Suspend the {} in {tool} until the move is complete, and keep {tool} from pruning its namespace, Services and claims.",
+            self.facts.kind
         );
         Some(step(&what, Vec::from_iter((!kept.is_empty()).then_some(annotate))))
     }
@@ -329,7 +330,12 @@ impl Plan<'_> {
         let (kubectl, pod) = (self.kubectl(), member.old_name());
         // A StatefulSet whose other Pods are refused deletes none itself.
         let commands = vec![
-            format!("{kubectl} scale statefulset {} --replicas={}", word(&self.facts.name), member.ordinal),
+            format!(
+                "{kubectl} scale {} {} --replicas={}",
+                self.facts.kind.word(),
+                word(&self.facts.name),
+                member.ordinal
+            ),
             format!("{kubectl} delete pod {} --ignore-not-found", word(&pod)),
         ];
         step(

@@ -15,7 +15,7 @@ use crate::migrate::inventory::{condition, name, namespace, text, title};
 use crate::migrate::steps::{Tools, step, word, words};
 use crate::migrate::{Direction, Verdict};
 
-/// What is left once the StatefulSet is gone.
+/// What is left once the StatefulSet or the Deployment is gone.
 pub(crate) fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) -> Result<Outcome, String> {
     let cluster = facts.cluster().ok_or_else(|| {
         format!(
@@ -48,17 +48,20 @@ pub(crate) fn after_removal(facts: &Facts, tools: &Tools, direction: Direction) 
         )
     });
     let policies = if facts.fence.is_empty() {
-        ""
+        String::new()
     } else {
-        " Its admission policies can stay: they protect the members if a revert in Git brings the StatefulSet back."
+        format!(
+            " Its admission policies can stay: they protect the members if a revert in Git brings the {} back.",
+            facts.kind
+        )
     };
     Ok((Verdict::Complete, format!("The move is complete.{policies}"), Vec::from_iter(proof)))
 }
 
 impl Plan<'_> {
-    /// The StatefulSet goes last, so that these steps are printed until all have run.
+    /// The StatefulSet or the Deployment goes last, so that these steps are printed until all have run.
     pub(crate) fn finish(&self, found: &mut Findings) -> Outcome {
-        let (facts, kubectl) = (self.facts, self.kubectl());
+        let (facts, kind, kubectl) = (self.facts, self.facts.kind, self.kubectl());
         let tag = ClusterId::new(facts.namespace.clone(), facts.site.clone(), "").cluster_tag();
         if self.members.iter().any(|it| it.role().is_none_or(|role| !role.tags.contains(&tag))) {
             found
@@ -69,11 +72,14 @@ impl Plan<'_> {
         let installation = self.installation();
         let hand_over = services::hand_over(&self.workload, self.config, &kubectl);
         let mut steps = Vec::from_iter(self.suspend().filter(|it| !it.commands.is_empty()));
-        steps.extend((!hand_over.is_empty()).then(|| step("Keep the Services, and let them select only members that serve. There is no way back from here.", hand_over)));
+        steps.extend((!hand_over.is_empty()).then(|| {
+            let what = format!("Let the Services select only members that serve. The one named {} is the operator's from now on, and all others stay yours. There is no way back from here.", facts.site);
+            step(&what, hand_over)
+        }));
         let mut commands = Vec::new();
         let what = match (installation.release, self.bystander()) {
             (Some((_, own)), Some(other)) => format!(
-                "Remove the StatefulSet. Its Helm release {own} also contains {}, so take Garage out of that chart. Before that, set \
+                "Remove the {kind}. Its Helm release {own} also contains {}, so take Garage out of that chart. Before that, set \
                  helm.sh/resource-policy: keep on its Services and claims there.",
                 title(other)
             ),
@@ -88,15 +94,16 @@ impl Plan<'_> {
                     format!("{tool} delete {} {}", text(&it["kind"]).to_lowercase(), word(name(it)))
                 };
                 commands.extend(facts.permissions.iter().map(delete));
-                "Remove the release. Never run helm uninstall, which would delete its Services. They, its claims and any Ingress are now yours.".to_owned()
+                "Remove the release. Never run helm uninstall, which would delete its Services, and any claim or Ingress that it has created.".to_owned()
             }
             (None, _) => {
-                "Remove the StatefulSet. Do not delete its Services or claims with its manifests.".to_owned()
+                format!("Remove the {kind}. Do not delete its Services or claims with its manifests.")
             }
         };
         let sources = self.own_sources().filter(|_| self.bystander().is_none());
         let sources = sources.map(|it| format!("{}/{}", text(&it["kind"]).to_lowercase(), name(it)));
-        let last: Vec<String> = [format!("statefulset/{}", facts.name)].into_iter().chain(sources).collect();
+        let last: Vec<String> =
+            [format!("{}/{}", kind.word(), facts.name)].into_iter().chain(sources).collect();
         commands.push(format!("{kubectl} delete {}", words(last.iter().map(String::as_str))));
         steps.push(step(&what, commands));
         steps.extend(installation.gitops.map(|GitOps { name: tool, .. }| {
@@ -115,7 +122,7 @@ impl Plan<'_> {
         };
         let is_only_ours = |it: &&Value| {
             release(it).is_some()
-                && release(it) == release(self.workload.set)
+                && release(it) == release(self.workload.object)
                 && it["data"].as_object().is_some_and(|data| data.len() == 1)
         };
         self.workload.config_source().into_iter().chain(rpc).filter_map(object).filter(is_only_ours)
@@ -124,9 +131,11 @@ impl Plan<'_> {
     /// Another workload of the Helm release.
     fn bystander(&self) -> Option<&Value> {
         let (set, all) =
-            (self.workload.set, self.facts.inventory.bystanders.iter().chain(&self.facts.objects));
-        let mut workloads =
-            all.filter(|it| ["Deployment", "StatefulSet"].contains(&text(&it["kind"])) && *it != set);
+            (self.workload.object, self.facts.inventory.bystanders.iter().chain(&self.facts.objects));
+        let mut workloads = all.filter(|it| {
+            ["Deployment", "StatefulSet"].contains(&text(&it["kind"]))
+                && it["metadata"]["uid"] != set["metadata"]["uid"]
+        });
         workloads.find(|it| release(it).is_some() && release(it) == release(set))
     }
 }

@@ -1,4 +1,4 @@
-//! Finds out where each node of the StatefulSet runs now. Pure.
+//! Finds out where each node of the old installation runs now. Pure.
 
 use std::collections::BTreeSet;
 
@@ -6,21 +6,24 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use holdfast_crds::resources::node::GarageNode;
 use serde::Deserialize as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::config::Config;
+use super::controller::Controller;
 use super::facts::Facts;
 use super::garage::{Answer, Role};
 use super::workload::Workload;
 use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{label_of, name, text};
 
-/// One ordinal of the StatefulSet.
+/// One ordinal of a StatefulSet, or the node of a Deployment.
 pub(crate) struct Member<'a> {
     facts: &'a Facts,
     pub ordinal: usize,
     /// The claims of its metadata and of its data.
     pub claims: [String; 2],
+    /// The directories on those claims that are not their roots.
+    pub sub_paths: [Option<String>; 2],
     pub old: Option<&'a Value>,
     /// The GarageNode that names its metadata claim, and the Pod of that.
     pub node: Option<&'a Value>,
@@ -37,25 +40,45 @@ pub(crate) fn read<'a>(
     let claim = |node: &'a Value| text(&node["spec"]["storage"]["metadata"]["existingClaim"]);
     let ordinal = |text: &str| text.rsplit_once(&format!("{}-", facts.name))?.1.parse::<usize>().ok();
     let known = facts.old_pods().map(name).chain(facts.garage_nodes().map(claim)).filter_map(ordinal);
-    let replicas = workload.set["spec"]["replicas"].as_u64().and_then(|it| usize::try_from(it).ok());
+    let replicas = workload.object["spec"]["replicas"].as_u64().and_then(|it| usize::try_from(it).ok());
     // A StatefulSet cannot have had more Pods than the namespace has claims.
     let count =
         known.map(|it| it.saturating_add(1)).chain(replicas).chain([fewest, 1]).max().unwrap_or_default();
     let count = count.min(facts.all("PersistentVolumeClaim").count().max(1));
+    let is_single = facts.kind == Controller::Deployment;
     let member = |ordinal: usize| {
-        let claims =
-            [workload.claim(config, "metadata_dir", ordinal)?, workload.claim(config, "data_dir", ordinal)?];
+        let (metadata, data) =
+            (workload.claim(config, "metadata_dir", ordinal)?, workload.claim(config, "data_dir", ordinal)?);
+        let (claims, sub_paths) = ([metadata.0, data.0], [metadata.1, data.1]);
         let node = facts.garage_nodes().find(|it| claim(it) == claims[0]);
         let new = node.and_then(|node| facts.get("Pod", &format!("{}-0", name(node))));
-        let old = facts.old_pods().find(|it| name(it) == format!("{}-{ordinal}", facts.name));
-        Ok(Member { facts, ordinal, claims, old, node, new })
+        let old = facts.old_pods().find(|it| is_single || name(it) == format!("{}-{ordinal}", facts.name));
+        Ok(Member { facts, ordinal, claims, sub_paths, old, node, new })
     };
-    (0..count).map(member).collect()
+    (0..if is_single { 1 } else { count }).map(member).collect()
 }
 
 impl<'a> Member<'a> {
     pub(crate) fn old_name(&self) -> String {
-        format!("{}-{}", self.facts.name, self.ordinal)
+        match (self.old, self.facts.kind) {
+            (Some(pod), _) => name(pod).to_owned(),
+            (None, Controller::StatefulSet) => format!("{}-{}", self.facts.name, self.ordinal),
+            (None, Controller::Deployment) => format!("{}-*", self.facts.name),
+        }
+    }
+
+    /// `spec.storage` of its GarageNode.
+    pub(crate) fn storage(&self) -> Value {
+        let [metadata, data] = [0, 1].map(|it| match &self.sub_paths[it] {
+            Some(path) => json!({"existingClaim": self.claims[it], "subPath": path}),
+            None => json!({"existingClaim": self.claims[it]}),
+        });
+        json!({"metadata": metadata, "data": data})
+    }
+
+    /// Its one or two claims.
+    pub(crate) fn distinct_claims(&self) -> &[String] {
+        &self.claims[..if self.claims[0] == self.claims[1] { 1 } else { 2 }]
     }
 
     pub(crate) fn node_name(&self) -> String {

@@ -1,4 +1,4 @@
-//! Reads what the move of one StatefulSet depends on.
+//! Reads what the move of one StatefulSet or Deployment depends on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,6 +6,7 @@ use holdfast_crds::names::label;
 use kube::api::ListParams;
 use serde_json::Value;
 
+use super::controller::Controller;
 use super::garage::{self, Answer, Process};
 use super::{fence, workload};
 use crate::Failure;
@@ -13,11 +14,11 @@ use crate::cli::Target;
 use crate::cluster::{Cluster, Resource};
 use crate::migrate::installation::release;
 use crate::migrate::inventory::{Inventory, belongs_to, is_deleted, items, label_of, name, namespace, text};
+use crate::migrate::steps::word;
 use holdfast_terminal::code;
 
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
-const STATEFUL_SETS: Resource<'_> = Resource("apps/v1", "StatefulSet", "statefulsets");
 const FENCE: [Resource<'_>; 2] = [
     Resource(ADMISSION, "ValidatingAdmissionPolicy", "validatingadmissionpolicies"),
     Resource(ADMISSION, "ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings"),
@@ -27,15 +28,16 @@ const FENCE: [Resource<'_>; 2] = [
 #[derive(Default, Clone)]
 pub(crate) struct Facts {
     pub namespace: String,
-    /// The name of the StatefulSet.
+    pub kind: Controller,
+    /// The name of the StatefulSet or the Deployment.
     pub name: String,
     /// The name of the GarageCluster.
     pub site: String,
-    /// `None` once it was removed.
-    pub set: Option<Value>,
+    /// The StatefulSet or the Deployment; `None` once it was removed.
+    pub object: Option<Value>,
     /// The operators, and the Garage objects of all namespaces.
     pub inventory: Inventory,
-    /// The Pods, claims, Services, Ingresses and StatefulSets of the namespace, and the ConfigMaps and Secrets that matter.
+    /// The Pods, claims, Services, Ingresses and workloads of the namespace, and the ConfigMaps and Secrets that matter.
     pub objects: Vec<Value>,
     /// The metadata of the Helm release's ServiceAccounts and roles.
     pub permissions: Vec<Value>,
@@ -49,21 +51,27 @@ impl Facts {
     pub(crate) async fn read(
         api: &Cluster,
         target: &Target,
-        set: &str,
+        kind: Controller,
+        wanted: &str,
         site: Option<&str>,
     ) -> Result<Self, Failure> {
         let place = api.namespace();
-        let mut facts = Self { namespace: place.to_owned(), name: set.to_owned(), ..Self::default() };
-        for resource in [
-            STATEFUL_SETS,
+        let mut facts =
+            Self { namespace: place.to_owned(), kind, name: wanted.to_owned(), ..Self::default() };
+        let replica_sets =
+            (kind == Controller::Deployment).then_some(Resource("apps/v1", "ReplicaSet", "replicasets"));
+        let others = [
             Resource("v1", "Pod", "pods"),
             Resource("v1", "PersistentVolumeClaim", "persistentvolumeclaims"),
             Resource("v1", "Service", "services"),
             Resource("networking.k8s.io/v1", "Ingress", "ingresses"),
-        ] {
+        ];
+        for resource in
+            Controller::ALL.map(Controller::resource).into_iter().chain(replica_sets).chain(others)
+        {
             facts.objects.extend(api.list_json(resource, Some(place), ListParams::default()).await?);
         }
-        facts.set = facts.get("StatefulSet", set).cloned();
+        facts.object = facts.get(kind.resource().1, wanted).cloned();
         for resource in FENCE {
             for name in fence::names(&facts) {
                 facts.fence.extend(api.get_global(resource, &name).await?);
@@ -71,7 +79,7 @@ impl Facts {
         }
         facts.inventory = Inventory::read(api).await?;
         facts.site = facts.site_name(api, site).await?;
-        if let Some(set) = facts.set.clone() {
+        if let Some(set) = facts.object.clone() {
             facts.read_sources(api, &set).await?;
         }
         facts.answers = garage::ask_all(target, &facts.processes()).await;
@@ -80,32 +88,63 @@ impl Facts {
 
     /// A move that has begun keeps its name.
     async fn site_name(&self, api: &Cluster, asked: Option<&str>) -> Result<String, Failure> {
-        let Self { namespace, name: set, .. } = self;
+        let Self { namespace, kind, name: set, .. } = self;
         let chosen = self.fence.iter().find_map(|it| label_of(it, label::CLUSTER));
         if let Some((chosen, asked)) = chosen.zip(asked).filter(|(chosen, asked)| chosen != asked) {
             let why = format!("this move has begun with the name {chosen}, not {asked}; leave out --name");
             return Err(Failure::with(code::USAGE, why));
         }
-        let of_set =
-            self.set.as_ref().map(|it| label_of(&it["spec"]["template"], label::APP_INSTANCE).unwrap_or(set));
+        if let Some(why) = self.has_other_kind() {
+            return Err(Failure::with(code::ACT, why));
+        }
+        let of_set = self
+            .object
+            .as_ref()
+            .map(|it| label_of(&it["spec"]["template"], label::APP_INSTANCE).unwrap_or(set));
         if let Some(site) = chosen.or(asked).or(of_set).or_else(|| self.site_with_its_claims()) {
             return Ok(site.to_owned());
         }
         if api.get_json(Resource("apps/v1", "DaemonSet", "daemonsets"), Some(namespace), set).await?.is_some()
         {
             let why = format!(
-                "{set} is a DaemonSet, and this command moves only a StatefulSet on claims; create a site on local disks, and copy the objects"
+                "{set} is a DaemonSet, and this command moves only a StatefulSet or a Deployment on claims; create a site on local disks, and copy the objects"
             );
             return Err(Failure::with(code::ACT, why));
         }
-        let others: Vec<&str> = self.all("StatefulSet").map(name).collect();
-        let next = if others.is_empty() {
+        Err(Failure::with(
+            code::NOTHING,
+            format!("namespace {namespace} has no {kind} {set}; {}", self.alternatives()),
+        ))
+    }
+
+    /// The StatefulSets and Deployments of the namespace that run Garage without this operator.
+    fn candidates(&self) -> impl Iterator<Item = (Controller, &str)> {
+        let runs_garage = |it: &&Value| {
+            label_of(it, label::CLUSTER).is_none()
+                && workload::container(&it["spec"]["template"]["spec"]).is_some()
+        };
+        Controller::ALL.into_iter().flat_map(move |kind| {
+            self.all(kind.resource().1).filter(runs_garage).map(move |it| (kind, name(it)))
+        })
+    }
+
+    /// The advice if no move has begun, and the name is that of the other kind.
+    pub(crate) fn has_other_kind(&self) -> Option<String> {
+        let (kind, name) = self.candidates().find(|(_, name)| *name == self.name)?;
+        (self.object.is_none() && self.fence.is_empty())
+            .then(|| format!("{name} is a {kind}, not a {}; use --{} {}", self.kind, kind.word(), word(name)))
+    }
+
+    /// What to do if nothing has the name.
+    pub(crate) fn alternatives(&self) -> String {
+        let flags: Vec<String> =
+            self.candidates().map(|(kind, name)| format!("--{} {}", kind.word(), word(name))).collect();
+        let next = if flags.is_empty() {
             "select its namespace with -n".to_owned()
         } else {
-            format!("it has {}. If it has moved, name its GarageCluster with --name", others.join(", "))
+            format!("use {}", flags.join(" or "))
         };
-        let why = format!("namespace {namespace} has no StatefulSet {set}; {next}");
-        Err(Failure::with(code::NOTHING, why))
+        format!("{next}. If it has moved, name its GarageCluster with --name")
     }
 
     /// The GarageCluster whose member has the first claim of the StatefulSet.
@@ -157,12 +196,9 @@ impl Facts {
         self.inventory.nodes.iter().filter(move |it| belongs_to(it, &site))
     }
 
-    /// The Pods of the StatefulSet.
+    /// The Pods of the StatefulSet or the Deployment.
     pub(crate) fn old_pods(&self) -> impl Iterator<Item = &Value> {
-        self.all("Pod").filter(|pod| {
-            let mut owners = items(&pod["metadata"]["ownerReferences"]);
-            owners.any(|it| it["kind"] == "StatefulSet" && it["name"] == *self.name)
-        })
+        self.all("Pod").filter(|pod| self.kind.owns(&self.name, pod))
     }
 
     /// The old and the new Pods in which Garage runs.

@@ -1,9 +1,9 @@
-//! Reads the Pod template of the StatefulSet: where its configuration, secrets and disks are, and the fields that carry over. Pure.
+//! Reads the Pod template of the StatefulSet or the Deployment: where its configuration, secrets and disks are, and the fields that carry over. Pure.
 
 use std::collections::BTreeSet;
 
 use base64::Engine as _;
-use holdfast_crds::names::label;
+use holdfast_crds::names::{clean_path, label};
 use holdfast_crds::text::version::repository;
 use holdfast_reconciler::site::render::labels::is_reserved;
 use serde_json::{Map, Value};
@@ -12,6 +12,7 @@ use super::config::{Config, is_placeholder, set};
 use super::facts::Facts;
 use crate::migrate::checks::Findings;
 use crate::migrate::inventory::{items, label_of, name, text};
+use crate::migrate::steps::word;
 
 /// One of Garage's secrets.
 pub(crate) struct Kind {
@@ -96,12 +97,17 @@ pub(crate) fn config_flag(container: &Value) -> Option<&str> {
 pub(crate) fn sources(pod: &Value) -> BTreeSet<(&'static str, String)> {
     let containers = || items(&pod["containers"]).chain(items(&pod["initContainers"]));
     let variables =
-        containers().flat_map(|it| items(&it["env"])).map(|it| &it["valueFrom"]["secretKeyRef"]["name"]);
-    let whole = containers().flat_map(|it| items(&it["envFrom"])).map(|it| &it["secretRef"]["name"]);
-    let secrets = variables.chain(whole).filter_map(|it| Some(("Secret", it.as_str()?)));
-    let all = secrets
+        containers().flat_map(|it| items(&it["env"])).filter_map(|it| reference(&it["valueFrom"], "KeyRef"));
+    let whole = containers().flat_map(|it| items(&it["envFrom"])).filter_map(|it| reference(it, "Ref"));
+    let all = (variables.chain(whole).map(|(kind, it)| (kind, text(&it["name"]))))
         .chain(items(&pod["volumes"]).filter_map(|it| object_of(it).map(|(kind, name, _)| (kind, name))));
     all.map(|(kind, name)| (kind, name.to_owned())).collect()
+}
+
+/// The kind of the object that a `valueFrom` or an entry of `envFrom` names, and its reference. `suffix` ends the name of that field.
+fn reference<'a>(from: &'a Value, suffix: &str) -> Option<(&'static str, &'a Value)> {
+    let all = [("Secret", "secret"), ("ConfigMap", "configMap")];
+    all.into_iter().find_map(|(kind, field)| Some((kind, from.get(format!("{field}{suffix}"))?)))
 }
 
 /// The kind and the name of the object that a volume shows, and the list of its files.
@@ -123,36 +129,36 @@ pub(crate) fn value(facts: &Facts, source: &Source<'_>) -> Option<String> {
     }
 }
 
-/// The StatefulSet, and its container that runs Garage.
+/// The StatefulSet or the Deployment, and its container that runs Garage.
 #[derive(Clone, Copy)]
 pub(crate) struct Workload<'a> {
     pub facts: &'a Facts,
-    pub set: &'a Value,
+    pub object: &'a Value,
     pub pod: &'a Value,
     pub garage: &'a Value,
 }
 
 impl<'a> Workload<'a> {
-    pub(crate) fn new(facts: &'a Facts, set: &'a Value) -> Result<Self, String> {
-        let pod = &set["spec"]["template"]["spec"];
-        let garage = container(pod).ok_or("none of its containers runs Garage; name another StatefulSet")?;
+    pub(crate) fn new(facts: &'a Facts, object: &'a Value) -> Result<Self, String> {
+        let pod = &object["spec"]["template"]["spec"];
+        let garage =
+            container(pod).ok_or("none of its containers runs Garage; name the workload that does")?;
         if garage["command"][0].as_str().is_some_and(|it| it != "/garage") {
             return Err("its container does not start with /garage, so its configuration is not known; run `/garage server` directly".to_owned());
         }
-        Ok(Self { facts, set, pod, garage })
+        Ok(Self { facts, object, pod, garage })
     }
 
     fn volume(&self, name: &Value) -> Option<&'a Value> {
         items(&self.pod["volumes"]).find(|it| it["name"] == *name)
     }
 
-    /// The mount of the Garage container that has this path, and the path within its volume.
+    /// The mount of the Garage container that has this path, and the path below that mount.
     fn mount(&self, path: &'a str) -> Option<(&'a Value, &'a str)> {
         let within = |mount: &'a Value| {
             let rest =
                 path.trim_end_matches('/').strip_prefix(text(&mount["mountPath"]).trim_end_matches('/'))?;
-            let inner = if rest.is_empty() { text(&mount["subPath"]) } else { rest.strip_prefix('/')? };
-            Some((mount, inner))
+            Some((mount, if rest.is_empty() { rest } else { rest.strip_prefix('/')? }))
         };
         items(&self.garage["volumeMounts"])
             .filter_map(within)
@@ -161,7 +167,8 @@ impl<'a> Workload<'a> {
 
     /// The entry that is mounted as this file.
     fn file(&self, path: &'a str) -> Option<Source<'a>> {
-        let (mount, inner) = self.mount(path)?;
+        let (mount, below) = self.mount(path)?;
+        let inner = if below.is_empty() { text(&mount["subPath"]) } else { below };
         let (kind, name, files) = object_of(self.volume(&mount["name"])?)?;
         let key = items(files).find(|it| it["path"] == inner).map_or(inner, |it| text(&it["key"]));
         Some(Source::Entry(kind, name, key))
@@ -169,23 +176,32 @@ impl<'a> Workload<'a> {
 
     fn variable(&self, container: &'a Value, wanted: &str) -> Option<Source<'a>> {
         if let Some(entry) = items(&container["env"]).filter(|it| it["name"] == wanted).last() {
-            let from = &entry["valueFrom"]["secretKeyRef"];
-            let of_secret =
-                from["name"].as_str().map(|name| Source::Entry("Secret", name, text(&from["key"])));
-            return of_secret.or_else(|| entry["value"].as_str().map(Source::Literal));
+            let from = reference(&entry["valueFrom"], "KeyRef");
+            let of_object = from.map(|(kind, it)| Source::Entry(kind, text(&it["name"]), text(&it["key"])));
+            return of_object.or_else(|| entry["value"].as_str().map(Source::Literal));
         }
-        let of_whole = |from: &'a Value| {
-            let secret = self.facts.get("Secret", from["secretRef"]["name"].as_str()?)?;
-            let (key, _) =
-                secret["data"].as_object()?.get_key_value(wanted.strip_prefix(text(&from["prefix"]))?)?;
-            Some(Source::Entry("Secret", name(secret), key))
-        };
-        items(&container["envFrom"]).filter_map(of_whole).last()
+        self.imported(container).filter(|(name, _)| name == wanted).last().map(|(_, source)| source)
     }
 
+    /// The variables that a container has through `envFrom`. The last one with a name counts.
+    fn imported(&self, container: &'a Value) -> impl Iterator<Item = (String, Source<'a>)> {
+        let facts = self.facts;
+        let entries = move |from: &'a Value| {
+            let (kind, it) = reference(from, "Ref")?;
+            let object = facts.get(kind, text(&it["name"]))?;
+            let entry = move |key: &'a String| {
+                (format!("{}{key}", text(&from["prefix"])), Source::Entry(kind, name(object), key))
+            };
+            Some(object["data"].as_object()?.keys().map(entry))
+        };
+        items(&container["envFrom"]).filter_map(entries).flatten()
+    }
+
+    /// The value of a variable that is no secret.
     fn literal(&self, variable: &str) -> Option<&'a str> {
         match self.variable(self.garage, variable)? {
             Source::Literal(value) => Some(value),
+            Source::Entry("ConfigMap", name, key) => self.facts.get("ConfigMap", name)?["data"][key].as_str(),
             Source::Entry(..) => None,
         }
     }
@@ -248,8 +264,37 @@ impl<'a> Workload<'a> {
         source.filter(|it| value(self.facts, it).is_some()).map(Some).ok_or_else(unknown)
     }
 
-    /// The claim on which the Pod with this ordinal has the directory of a setting.
-    pub(crate) fn claim(&self, config: &'a Config, setting: &str, ordinal: usize) -> Result<String, String> {
+    /// The shell command that prints a secret; `None` if it is written in a form that no simple command reads.
+    pub(crate) fn read_command(&self, kind: &Kind, source: &Source<'_>, kubectl: &str) -> Option<String> {
+        match *source {
+            Source::Entry(of, name, key) => {
+                let decode = if of == "Secret" { " | base64decode" } else { "" };
+                let template = word(&format!("go-template={{{{index .data {}{decode}}}}}", Value::from(key)));
+                Some(format!("{kubectl} get {} {} -o {template}", of.to_lowercase(), word(name)))
+            }
+            Source::Literal(secret) => {
+                let (file, key) = (self.config_source()?, kind.setting.rsplit('.').next()?);
+                // What the expression below finds in a line.
+                let assigned = |line: &str| {
+                    let (_, rest) = line.split_once(key).filter(|(before, _)| !before.contains('#'))?;
+                    let quoted = rest.trim_start_matches(' ').strip_prefix('=')?.trim_start_matches(' ');
+                    Some(quoted.strip_prefix('"')?.split_once('"')?.0.to_owned())
+                };
+                let expression = format!(r#"'s/^[^#]*{key} *= *"\([^"]*\)".*/\1/p'"#);
+                let is_found = value(self.facts, &file)?.lines().filter_map(assigned).eq([secret]);
+                let read = self.read_command(kind, &file, kubectl).filter(|_| is_found)?;
+                Some(format!(r"{read} | sed -n {expression} | tr -d '\n'"))
+            }
+        }
+    }
+
+    /// The claim on which the Pod with this ordinal has the directory of a setting, and its path there unless that is the root.
+    pub(crate) fn claim(
+        &self,
+        config: &'a Config,
+        setting: &str,
+        ordinal: usize,
+    ) -> Result<(String, Option<String>), String> {
         let path = config.get(setting).as_str().ok_or_else(|| {
             format!("{setting} is not one directory, which this command needs; write the GarageNodes yourself, or copy the objects")
         })?;
@@ -258,11 +303,11 @@ impl<'a> Workload<'a> {
                 "{setting} is on {what}, not on a claim, so no member can take it over; copy the objects to a new site"
             )
         };
-        let (mount, inner) = self.mount(path).ok_or_else(|| no_claim("the container's own file system"))?;
-        let mut templates = items(&self.set["spec"]["volumeClaimTemplates"]);
+        let (mount, below) = self.mount(path).ok_or_else(|| no_claim("the container's own file system"))?;
+        let mut templates = items(&self.object["spec"]["volumeClaimTemplates"]);
         let claim = match self.volume(&mount["name"]) {
             _ if templates.any(|it| it["metadata"]["name"] == mount["name"]) => {
-                format!("{}-{}-{ordinal}", text(&mount["name"]), name(self.set))
+                format!("{}-{}-{ordinal}", text(&mount["name"]), name(self.object))
             }
             Some(volume) if volume["emptyDir"].is_object() => return Err(no_claim("an emptyDir")),
             volume => {
@@ -270,18 +315,19 @@ impl<'a> Workload<'a> {
                 claim.ok_or_else(|| no_claim("a volume of another kind"))?.to_owned()
             }
         };
-        if inner.is_empty() && mount["subPathExpr"].is_null() {
-            return Ok(claim);
+        if !mount["subPathExpr"].is_null() {
+            return Err(format!(
+                "{setting} is mounted with a subPathExpr, which a member cannot have; write its result as subPath"
+            ));
         }
-        Err(format!(
-            "{setting} is only a subdirectory of claim {claim}, and a member needs a whole claim for it; move it to one of its own"
-        ))
+        let path = clean_path(&format!("./{}/{below}", text(&mount["subPath"])));
+        Ok((claim, Some(path).filter(|it| it != ".")))
     }
 
     /// The labels that carry over. Other Services and NetworkPolicies may select them.
     pub(crate) fn pod_labels(&self) -> Map<String, Value> {
         let is_kept = |key: &str| !is_reserved(key) && key != "helm.sh/chart" && !key.ends_with("/version");
-        filtered(&self.set["spec"]["template"]["metadata"]["labels"], is_kept)
+        filtered(&self.object["spec"]["template"]["metadata"]["labels"], is_kept)
     }
 
     /// Adds the fields of the Pod to the spec.
@@ -289,11 +335,11 @@ impl<'a> Workload<'a> {
         let Self { pod, garage, facts, .. } = *self;
         let is_stamp = |key: &str| key.starts_with("checksum/") || key.ends_with("/restartedAt");
         let annotations =
-            filtered(&self.set["spec"]["template"]["metadata"]["annotations"], |key| !is_stamp(key));
+            filtered(&self.object["spec"]["template"]["metadata"]["annotations"], |key| !is_stamp(key));
         // The ServiceAccount of a release goes with it.
         let account = &pod["serviceAccountName"];
         let is_of_chart =
-            label_of(self.set, label::APP_MANAGED_BY) == Some("Helm") && *account == *facts.name;
+            label_of(self.object, label::APP_MANAGED_BY) == Some("Helm") && *account == *facts.name;
         let is_removed = is_of_chart
             || facts
                 .permissions
@@ -332,8 +378,8 @@ impl<'a> Workload<'a> {
         let variables = items(&garage["env"]).filter(|it| !is_kept(it)).map(|it| text(&it["name"]));
         let others = items(&pod["containers"]).chain(items(&pod["initContainers"]));
         let others = others.filter(|it| *it != garage && Some(*it) != self.renderer());
+        let variables = variables.map(str::to_owned).chain(self.imported(garage).map(|(name, _)| name));
         let left: Vec<String> = (variables.filter(|it| !is_read(it)).map(|it| format!("the variable {it}")))
-            .chain((!is_empty(&garage["envFrom"])).then(|| "envFrom".to_owned()))
             .chain(others.map(|it| format!("the container {}", text(&it["name"]))))
             .collect();
         if !left.is_empty() {

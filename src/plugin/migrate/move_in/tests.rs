@@ -1,12 +1,13 @@
 #![allow(clippy::unwrap_used)]
 
+mod deployment;
+
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::garage::Answer;
-use super::steps::Report;
 use super::*;
 use crate::migrate::inventory::name;
 
@@ -61,7 +62,7 @@ fn chart() -> Facts {
         site: "garage".into(),
         ..Facts::default()
     };
-    facts.set = Some(object("StatefulSet", "garage", json!({"spec": spec})));
+    facts.object = Some(object("StatefulSet", "garage", json!({"spec": spec})));
     facts.inventory.ours = vec![json!({"status": {"availableReplicas": 1}})];
     facts.inventory.crds =
         vec![object("CustomResourceDefinition", "nodes", json!({"spec": {"names": {"kind": "GarageNode"}}}))];
@@ -119,7 +120,7 @@ fn set_toml(facts: &mut Facts, from: &str, to: &str) {
 }
 
 fn spec(facts: &mut Facts) -> &mut Value {
-    &mut facts.set.as_mut().unwrap()["spec"]
+    &mut facts.object.as_mut().unwrap()["spec"]
 }
 
 fn answers(facts: &mut Facts, change: fn(&mut Answer)) {
@@ -136,15 +137,14 @@ fn stop(facts: &mut Facts, pod: &str) -> Option<Result<Answer, String>> {
 }
 
 fn run(facts: &Facts, direction: Direction) -> (Verdict, String) {
-    let Report { verdict, found, conclusion, steps, manifests } =
-        steps::report(facts, &Tools::default(), direction);
-    let text = render(&[], &found, &conclusion, &steps);
+    let (report, manifests) = steps::report(facts, &Tools::default(), direction);
+    let (verdict, text) = (report.verdict, report.text());
     assert!(!format!("{text}{manifests:?}").contains("a-literal-token") && !text.contains(SECRET), "{text}");
     (verdict, text)
 }
 
 fn documents(facts: &Facts) -> Vec<Value> {
-    parse(&steps::report(facts, &Tools::default(), Direction::Here).manifests.unwrap())
+    parse(&steps::report(facts, &Tools::default(), Direction::Here).1.unwrap())
 }
 
 fn parse(text: &str) -> Vec<Value> {
@@ -153,7 +153,10 @@ fn parse(text: &str) -> Vec<Value> {
 
 /// The first steps have run, and the operator has prepared its members.
 fn applied() -> Facts {
-    let mut facts = chart();
+    apply(chart())
+}
+
+fn apply(mut facts: Facts) -> Facts {
     let mut all = documents(&facts);
     (facts.inventory.nodes, facts.inventory.clusters, facts.fence) =
         (all.split_off(1), all, parse(&fence::manifests(&facts).unwrap()));
@@ -217,7 +220,7 @@ fn a_file_with_a_byte_order_mark_and_windows_line_ends_gives_the_same_manifests(
 #[rstest]
 #[case::garage_1(|it: &mut Facts| { it.answers.clear(); spec(it)["template"]["spec"]["containers"][0]["image"] = "garage:v1.2.0".into(); }, "upgrade it to Garage 2")]
 #[case::empty_dir(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["volumeMounts"][1]["name"] = "etc".into(), "data_dir is on an emptyDir")]
-#[case::subdirectory(|it: &mut Facts| set_toml(it, "/mnt/meta", "/mnt/data/meta"), "only a subdirectory")]
+#[case::subdirectory(|it: &mut Facts| set_toml(it, "/mnt/meta", "/mnt/data/meta"), "inside each other")]
 #[case::unsettled(|it: &mut Facts| answers(it, |it| it.is_draining = true), "has not settled")]
 #[case::staged(|it: &mut Facts| answers(it, |it| it.layout.staged_role_changes.push(json!({}))), "staged changes")]
 #[case::down(|it: &mut Facts| drop(stop(it, "garage-1")), "Pod garage-1 does not run")]
@@ -232,8 +235,14 @@ fn a_file_with_a_byte_order_mark_and_windows_line_ends_gives_the_same_manifests(
 #[case::engine(|it: &mut Facts| set_toml(it, "block_size", "db_engine = 'sqlite'\nblock_size"), "another db_engine")]
 #[case::refused(|it: &mut Facts| set_toml(it, "10 MiB", "0"), "would be refused")]
 #[case::host_network(|it: &mut Facts| spec(it)["template"]["spec"]["hostNetwork"] = true.into(), "hostNetwork")]
-#[case::rollout(|it: &mut Facts| it.set.as_mut().unwrap()["status"]["updateRevision"] = "new".into(), "finish or revert that rollout")]
+#[case::rollout(|it: &mut Facts| it.object.as_mut().unwrap()["status"]["updateRevision"] = "new".into(), "finish or revert that rollout")]
 #[case::other_name(|it: &mut Facts| it.site = "store".into(), "which the members cannot have")]
+#[case::selector_of_other_pods(|it: &mut Facts| {
+    let labels = it.get("Service", "garage").unwrap()["spec"]["selector"].clone();
+    it.objects.push(object("Pod", "web-ui", json!({"metadata": {"labels": labels}})));
+    spec(it)["template"]["metadata"]["labels"][label::APP_COMPONENT] = "main".into();
+    edit(it, "Service", "garage", &json!({"spec": {"selector": {label::APP_COMPONENT: "main"}}}));
+}, "which the members cannot have")]
 #[case::other_port(|it: &mut Facts| edit(it, "Service", "garage", &json!({"spec": {"ports": [{"port": 80, "targetPort": 3900}]}})), "would lose its port 80")]
 #[case::rewritten_secret(|it: &mut Facts| {
     let write = json!({"time": "2031-01-01T00:00:00Z", "fieldsV1": {"f:data": {}}});
@@ -241,11 +250,6 @@ fn a_file_with_a_byte_order_mark_and_windows_line_ends_gives_the_same_manifests(
 }, "may run with another RPC secret")]
 #[case::expanded_token(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["env"] = json!([{"name": "GARAGE_ADMIN_TOKEN", "value": "$(TOKEN)"}]), "comes from no Secret")]
 #[case::token_of_a_config_map(|it: &mut Facts| spec(it)["template"]["spec"]["containers"][0]["env"] = json!([{"name": "GARAGE_ADMIN_TOKEN", "valueFrom": {}}]), "comes from no Secret")]
-#[case::headless_route(|it: &mut Facts| {
-    it.objects.push(object("Service", "garage-headless", it.get("Service", "garage").unwrap().clone()));
-    edit(it, "Service", "garage-headless", &json!({"spec": {"clusterIP": "None"}}));
-    it.objects.push(object("Ingress", "s3", json!({"spec": {"defaultBackend": {"service": {"name": "garage-headless"}}}})));
-}, "keeps only the port for RPC")]
 #[case::named_route(|it: &mut Facts| {
     let backend = json!({"service": {"name": "garage", "port": {"name": "s3-api"}}});
     it.objects.push(object("Ingress", "s3", json!({"spec": {"defaultBackend": backend}})));
@@ -298,7 +302,7 @@ fn the_last_steps_keep_every_service_and_the_records_of_a_release_with_other_wor
     (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
     answers(&mut facts, add_tags);
     let release = json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "all", "meta.helm.sh/release-namespace": "objects"}}});
-    json_patch::merge(facts.set.as_mut().unwrap(), &release);
+    json_patch::merge(facts.object.as_mut().unwrap(), &release);
     facts.inventory.helm_records =
         vec![object("Secret", "record", json!({"metadata": {"labels": {"name": "all"}}}))];
     facts.objects.push(object("Service", "public", facts.get("Service", "garage").unwrap().clone()));
@@ -342,7 +346,7 @@ fn after_a_revert_the_way_back_waits_for_the_pod_of_the_member() {
 #[test]
 fn the_policies_never_select_more_than_the_old_pods_or_need_a_missing_crd() {
     let mut facts = applied();
-    facts.set = None;
+    facts.object = None;
     assert_eq!(parse(&fence::manifests(&facts).unwrap()), facts.fence);
     facts.inventory.crds.clear();
     assert_eq!(parse(&fence::manifests(&facts).unwrap()), facts.fence[2..]);
@@ -370,7 +374,7 @@ fn there_is_no_way_back_after_a_service_was_handed_over() {
 #[test]
 fn a_move_is_not_complete_only_because_its_stateful_set_is_missing() {
     let mut facts = applied();
-    facts.set = None;
+    facts.object = None;
     answers(&mut facts, add_tags);
     for (ordinal, verdict) in (0..).zip([Verdict::Blocked, Verdict::Blocked, Verdict::Complete]) {
         move_member(&mut facts, ordinal);
@@ -384,7 +388,7 @@ fn a_move_is_not_complete_only_because_its_stateful_set_is_missing() {
 fn a_chart_that_argo_cd_renders_keeps_its_namespace_and_not_its_service_account() {
     let mut facts = chart();
     let labels = json!({label::APP_MANAGED_BY: "Helm", "argocd.argoproj.io/instance": "garage"});
-    facts.set.as_mut().unwrap()["metadata"]["labels"] = labels;
+    facts.object.as_mut().unwrap()["metadata"]["labels"] = labels;
     spec(&mut facts)["template"]["spec"]["serviceAccountName"] = "garage".into();
     facts.inventory.namespaces = vec![object("Namespace", "objects", json!({}))];
     let (_, text) = run(&facts, Direction::Here);
@@ -422,4 +426,84 @@ fn buckets_and_keys_get_valid_manifests_whatever_their_names_are() {
         "{text}{errors:?}"
     );
     assert!(text.contains("maxSize: 1024") && text.contains("indexDocument"), "{text}");
+}
+
+/// A Service for the old Pods with this port.
+fn service(facts: &mut Facts, name: &str, port: Value) {
+    let selector = facts.get("Service", "garage").unwrap()["spec"]["selector"].clone();
+    facts.objects.push(object("Service", name, json!({"spec": {"selector": selector, "ports": [port]}})));
+}
+
+#[rstest]
+#[case::other_name("api", 3900, Some(3900))]
+#[case::name_of_another_port("admin", 3900, Some(3900))]
+#[case::same_name("s3", 3900, None)]
+fn a_named_target_port_gets_its_number_before_any_pod_is_stopped(
+    #[case] port: &str,
+    #[case] number: u16,
+    #[case] patched: Option<u16>,
+) {
+    let mut facts = applied();
+    spec(&mut facts)["template"]["spec"]["containers"][0]["ports"] =
+        json!([{"name": port, "containerPort": number}]);
+    service(&mut facts, "public", json!({"port": 80, "targetPort": port}));
+    edit(&mut facts, "Service", "garage", &json!({"spec": {"ports": [{"port": 3900, "targetPort": port}]}}));
+    let (verdict, text) = run(&facts, Direction::Here);
+    assert!(verdict == Verdict::Ready && text.contains("Stop Pod") == patched.is_none(), "{text}");
+    let patch = format!(r#""path":"/spec/ports/0/targetPort","value":{number}"#);
+    assert_eq!(text.matches(&patch).count(), if patched.is_some() { 2 } else { 0 }, "{text}");
+}
+
+#[test]
+fn a_service_stops_selecting_by_a_label_that_no_member_can_have() {
+    let mut facts = applied();
+    spec(&mut facts)["template"]["metadata"]["labels"][label::APP_COMPONENT] = "main".into();
+    edit(&mut facts, "Service", "garage", &json!({"spec": {"selector": {label::APP_COMPONENT: "main"}}}));
+    let (verdict, text) = run(&facts, Direction::Here);
+    assert!(verdict == Verdict::Ready && !text.contains("Stop Pod"), "{text}");
+    assert!(
+        text.contains(r#"{"op":"remove","path":"/spec/selector/app.kubernetes.io~1component"}"#),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_port_for_rpc_is_no_blocker_while_only_the_cluster_can_reach_it() {
+    for (kind, verdict) in [("ClusterIP", Verdict::Ready), ("LoadBalancer", Verdict::Blocked)] {
+        let mut facts = chart();
+        let ports = json!([{"port": 3900, "targetPort": 3900}, {"port": 3901, "targetPort": 3901}]);
+        edit(&mut facts, "Service", "garage", &json!({"spec": {"type": kind, "ports": ports}}));
+        let (found, text) = run(&facts, Direction::Here);
+        assert!(found == verdict && text.contains("port 3901"), "{text}");
+    }
+}
+
+#[test]
+fn the_headless_service_is_not_handed_over() {
+    let mut facts = applied();
+    (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
+    answers(&mut facts, add_tags);
+    service(&mut facts, "garage-headless", json!({"port": 3900, "targetPort": 3900}));
+    edit(&mut facts, "Service", "garage-headless", &json!({"spec": {"clusterIP": "None"}}));
+    let route = json!({"spec": {"defaultBackend": {"service": {"name": "garage-headless"}}}});
+    facts.objects.push(object("Ingress", "s3", route));
+    let (verdict, text) = run(&facts, Direction::Here);
+    let commands: Vec<&str> = text.lines().filter(|it| it.contains("service garage-headless")).collect();
+    assert!(verdict == Verdict::Ready && commands.len() == 1, "{text}");
+    assert!(commands[0].contains(label::CLUSTER) && !commands[0].contains(label::APP_MANAGED_BY), "{text}");
+}
+
+#[test]
+fn a_token_from_a_config_map_is_copied_too() {
+    let mut facts = chart();
+    set_toml(&mut facts, r#", admin_token = "a-literal-token""#, "");
+    spec(&mut facts)["template"]["spec"]["containers"][0]["envFrom"] =
+        json!([{"configMapRef": {"name": "env"}}]);
+    facts.objects.push(object(
+        "ConfigMap",
+        "env",
+        json!({"data": {"GARAGE_ADMIN_TOKEN": "a-literal-token", "LANG": "C"}}),
+    ));
+    let (_, text) = run(&facts, Direction::Here);
+    assert!(text.contains("get configmap env") && text.contains("the variable LANG"), "{text}");
 }

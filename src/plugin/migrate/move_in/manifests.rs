@@ -17,10 +17,9 @@ pub(crate) fn cluster(facts: &Facts, spec: &Value) -> Value {
 fn garage_node(facts: &Facts, member: &Member<'_>) -> Option<Value> {
     let role = member.role()?;
     let annotations = json!({MOVED_IN: format!("{}/{}", role.id, member.claim_uid())});
-    let [metadata, data] = member.claims.each_ref().map(|claim| json!({"existingClaim": claim}));
     let mut spec = json!({
         "clusterRef": {"name": facts.site}, "zone": role.zone, "capacity": role.capacity?.to_string(),
-        "storage": {"metadata": metadata, "data": data},
+        "storage": member.storage(),
     });
     let tags: Vec<&String> = role.tags.iter().filter(|it| !tag::is_reserved(it)).collect();
     if !tags.is_empty() {
