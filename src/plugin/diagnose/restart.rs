@@ -19,6 +19,10 @@ use crate::verdict::{Verdict, not_yet, words};
 use crate::{Failure, wait};
 use holdfast_reconciler::site_requests::Error;
 
+/// The reasons of `DisruptionAllowed` that keep no rollout waiting.
+const ONLY_FOR_DRAINS: [DisruptionReason; 2] =
+    [DisruptionReason::TurnNotRequested, DisruptionReason::BudgetConflict];
+
 /// The arguments of `restart`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -107,7 +111,7 @@ fn plan(site: &SiteView, at: Time, again: bool) -> Result<Plan, Error> {
     } else if let Some(blocked) = site
         .cluster
         .condition(ConditionType::DisruptionAllowed)
-        .filter(|it| it.status != "True" && it.reason != DisruptionReason::TurnNotRequested.as_str())
+        .filter(|it| it.status != "True" && ONLY_FOR_DRAINS.iter().all(|reason| it.reason != reason.as_str()))
     {
         plan.warnings
             .push(format!("no running member restarts until DisruptionAllowed is True: {}", blocked.message));
