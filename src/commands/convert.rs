@@ -9,6 +9,7 @@ use clap::ValueEnum;
 use holdfast_crds::resources::convert::Version;
 use holdfast_crds::resources::convert::stream::{Converted, convert_stream};
 use holdfast_crds::text::encoding::decode;
+use holdfast_crds::text::manifest::{Format, read, to_yaml};
 
 /// The version to convert to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -42,7 +43,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Target::V1beta1 => Version::V1beta1,
         Target::V1beta2 => Version::V1beta2,
     };
-    let mut out = String::new();
+    let mut streams = Vec::new();
     for file in &args.files {
         let text = match read_file(file) {
             Ok(text) => text,
@@ -52,21 +53,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             }
         };
         match convert_stream(&text, to) {
-            Ok(Converted { text: converted, left_out }) => {
-                for (at, what) in left_out {
+            Ok(converted) => {
+                for (at, what) in &converted.left_out {
                     eprintln!("{}:{at}: {what}", file.display());
                 }
-                if !out.is_empty() && !out.ends_with('\n') {
-                    out.push('\n');
-                }
-                // A stream of one document has no separator of its own.
-                if !out.is_empty()
-                    && !converted.starts_with("---")
-                    && !converted.trim_start().starts_with(['{', '['])
-                {
-                    out.push_str("---\n");
-                }
-                out.push_str(&converted);
+                streams.push(converted);
             }
             Err(error) => {
                 eprintln!("{}:{error}", file.display());
@@ -74,13 +65,30 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             }
         }
     }
-    match std::io::stdout().write_all(out.as_bytes()) {
+    match std::io::stdout().write_all(joined(streams).as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: standard output: {error}");
             ExitCode::from(2)
         }
     }
+}
+
+/// Makes one stream of several. kubectl reads one format in a stream, so JSON beside YAML becomes YAML.
+fn joined(streams: Vec<Converted>) -> String {
+    let has_yaml = streams.iter().any(|stream| stream.format == Format::Yaml);
+    let texts = streams.into_iter().flat_map(|stream| {
+        if has_yaml && stream.format == Format::Json {
+            let documents = read(&stream.text).1.into_iter().flat_map(|document| document.content);
+            documents.map(|node| to_yaml(&node.to_value())).collect()
+        } else {
+            vec![stream.text]
+        }
+    });
+    let join = |out: String, text: String| {
+        out + if has_yaml && !text.starts_with("---") { "---\n" } else { "" } + &text
+    };
+    texts.reduce(join).unwrap_or_default()
 }
 
 /// Reads a file; `-` is standard input.
@@ -91,9 +99,19 @@ pub(crate) fn read_file(file: &Path) -> std::io::Result<String> {
     } else {
         bytes = std::fs::read(file)?;
     }
+    into_text(bytes).map_err(|(_, error)| error)
+}
+
+/// Decodes a file, or gives its bytes back. Plain UTF-8 is not copied.
+pub(crate) fn into_text(bytes: Vec<u8>) -> Result<String, (Vec<u8>, std::io::Error)> {
+    let bytes = match String::from_utf8(bytes) {
+        Ok(text) if !text.starts_with('\u{feff}') => return Ok(text),
+        Ok(marked) => marked.into_bytes(),
+        Err(error) => error.into_bytes(),
+    };
     decode(&bytes).map(Cow::into_owned).map_err(|error| {
         let message = first_invalid_byte(&bytes).unwrap_or_else(|| error.to_string());
-        std::io::Error::new(std::io::ErrorKind::InvalidData, message)
+        (bytes, std::io::Error::new(std::io::ErrorKind::InvalidData, message))
     })
 }
 

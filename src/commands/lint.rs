@@ -7,8 +7,9 @@ use std::process::ExitCode;
 
 use clap::ValueEnum;
 use holdfast_crds::lint::{KUSTOMIZATION_FILES, Live, Offline, Origin, Source, lint_all};
+use holdfast_crds::text::encoding::decode_lossy;
 
-use super::convert::read_file;
+use super::convert::{into_text, read_file};
 use super::live::Cluster;
 
 /// How the report is written.
@@ -135,8 +136,11 @@ fn sources(paths: &[PathBuf]) -> Result<Vec<Source>, String> {
 fn source(file: &Path, origin: Origin) -> Result<Source, String> {
     let name = file.display().to_string();
     let failed = |error| format!("{name}: {error}");
-    let (text, path) = (read_file(file).map_err(failed)?, std::path::absolute(file).map_err(failed)?);
-    Ok(Source { name, path: Some(path), text, origin })
+    let (bytes, path) = (std::fs::read(file).map_err(failed)?, std::path::absolute(file).map_err(failed)?);
+    let source = |text| Source { name: name.clone(), path: Some(path.clone()), text, origin };
+    into_text(bytes).map(source).or_else(|(bytes, error)| {
+        Some(source(decode_lossy(&bytes).into_owned())).filter(Source::may_be_skipped).ok_or_else(|| failed(error))
+    })
 }
 
 /// The file itself, or the manifests in a directory and those below it, sorted.

@@ -10,7 +10,7 @@ use holdfast_tests::bed::beside_the_program;
 use serde_json::{Value, json};
 
 /// Runs the operator's binary with the given standard input.
-fn run(args: &[&str], input: &str) -> Output {
+pub(crate) fn run(args: &[&str], input: &str) -> Output {
     run_with(args, input, None)
 }
 
@@ -37,7 +37,7 @@ fn run_with(args: &[&str], input: &str, kubeconfig: Option<&Path>) -> Output {
     child.wait_with_output().unwrap()
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 

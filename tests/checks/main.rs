@@ -13,6 +13,7 @@ mod image;
 mod install;
 mod leftovers;
 mod logs;
+mod manifests;
 mod report;
 mod schedule;
 mod startup;

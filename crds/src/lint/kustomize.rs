@@ -40,11 +40,15 @@ fn elements<'n>(node: &'n Node, key: &str) -> &'n [Node] {
     node.get(&[key]).map_or_default(Node::elements)
 }
 
-/// Whether this is Kustomize's own file, which needs no `apiVersion` and no `kind`.
-pub(super) fn is_kustomization(source: &Source, root: &Node) -> bool {
+/// Whether Kustomize looks for a file of this name.
+pub(super) fn has_its_name(source: &Source) -> bool {
     let name = source.path.as_deref().and_then(Path::file_name).unwrap_or_default();
     KUSTOMIZATION_FILES.iter().any(|known| name == *known)
-        || text(root, &["apiVersion"]).starts_with("kustomize.config.k8s.io/")
+}
+
+/// Whether this is Kustomize's own file, which needs no `apiVersion` and no `kind`.
+pub(super) fn is_kustomization(source: &Source, root: &Node) -> bool {
+    has_its_name(source) || text(root, &["apiVersion"]).starts_with("kustomize.config.k8s.io/")
 }
 
 /// Whether a document is a list of JSON Patch operations.

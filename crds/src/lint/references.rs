@@ -1,9 +1,9 @@
 //! Finds a `bucketRef` or `keyRef` that names no object of the input.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::kustomize::Role;
-use super::subject::{Parsed, is_known, may_be_same};
+use super::subject::{ByNamespace, Parsed, is_known};
 use super::{Severity, Subject};
 use crate::buckets::{Name, Object, Referrer as _, ToKind};
 use crate::ids::Quoted;
@@ -18,30 +18,27 @@ const NEIGHBOURS: usize = 25;
 struct Declared<'s> {
     kind: &'static str,
     /// The namespaces that have each name.
-    names: BTreeMap<&'s str, BTreeSet<&'s str>>,
+    names: BTreeMap<&'s str, ByNamespace<'s, &'s str>>,
     /// A name is filled in later, so any reference may match it.
     is_open: bool,
 }
 
 impl<'s> Declared<'s> {
     fn of(kind: &'static str, subjects: &[Subject<'s>]) -> Self {
-        let mut names: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        let mut names: BTreeMap<&str, ByNamespace<'_, &str>> = BTreeMap::new();
         for subject in subjects.iter().filter(|subject| subject.text(&["kind"]) == kind) {
-            names.entry(subject.name()).or_default().insert(subject.namespace());
+            names.entry(subject.name()).or_default().add(subject.namespace(), subject.namespace());
         }
         Self { kind, is_open: names.keys().any(|name| has_placeholder(name)), names }
     }
 
     fn contains(&self, wanted: &Name) -> bool {
-        self.names.get(wanted.name.as_str()).is_some_and(|namespaces| {
-            namespaces.contains(wanted.namespace.as_str())
-                || namespaces.iter().any(|namespace| may_be_same(namespace, &wanted.namespace))
-        })
+        self.names.get(wanted.name.as_str()).is_some_and(|all| all.maybe_in(&wanted.namespace).next().is_some())
     }
 
     fn advice(&self, wanted: &Name) -> String {
         let name = wanted.name.as_str();
-        if let Some(namespace) = self.names.get(name).and_then(BTreeSet::first) {
+        if let Some(namespace) = self.names.get(name).and_then(|all| all.maybe_in("").next()) {
             return format!("did you mean the one in namespace {}?", Quoted(namespace));
         }
         let before = self.names.range(..name).rev().take(NEIGHBOURS);

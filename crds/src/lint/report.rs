@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::mem::take;
 
+use indexmap::IndexSet;
 use serde::Serialize;
 
 use crate::text::list;
@@ -17,7 +19,7 @@ pub(super) const PLACEHOLDER: &str = "placeholder";
 pub(super) const RENDER: &str = "render";
 
 /// How much a finding matters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// It would be refused, or does not do what it says.
@@ -27,7 +29,7 @@ pub enum Severity {
 }
 
 /// Something wrong at a place.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct Finding {
     /// The file as it was named.
     pub file: String,
@@ -45,7 +47,7 @@ pub struct Finding {
 }
 
 /// Something that only the cluster's state can tell, or a value that Flux or envsubst fills in later.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct Unchecked {
     /// The file as it was named.
     pub file: String,
@@ -128,7 +130,7 @@ impl From<Severity> for Level {
 }
 
 /// A finding with its level. A blocker has the severity of a warning, because readers of the JSON know only two severities.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 pub(super) struct Graded {
     #[serde(flatten)]
     pub(super) finding: Finding,
@@ -178,8 +180,10 @@ impl Outcome {
         self.unchecked.extend(other.unchecked);
     }
 
-    /// Sorts the findings of one file by position.
+    /// Sorts the findings of one file by position, and removes repetitions.
     pub(super) fn sort(&mut self) {
+        self.findings = IndexSet::<_>::from_iter(take(&mut self.findings)).into_iter().collect();
+        self.unchecked = IndexSet::<_>::from_iter(take(&mut self.unchecked)).into_iter().collect();
         self.findings.sort_by_key(|graded| graded.finding.at);
         self.unchecked.sort_by_key(|unchecked| unchecked.at);
     }

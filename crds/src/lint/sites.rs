@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::kustomize::Role;
 use super::report::Level;
-use super::subject::{Parsed, may_be_same};
+use super::subject::{ByNamespace, Parsed};
 use super::{Severity, Subject, nulls};
 use crate::buckets::{Name, Object};
 use crate::ids::Quoted;
@@ -102,7 +102,7 @@ fn version_of(subject: &Subject<'_>) -> Option<Version> {
 }
 
 /// Values by the name of a GarageCluster, each with the namespace that the input gives it.
-type ByCluster<'s, T> = BTreeMap<&'s str, Vec<(&'s str, T)>>;
+type ByCluster<'s, T> = BTreeMap<&'s str, ByNamespace<'s, T>>;
 
 pub(super) fn check(subjects: &mut [Subject<'_>]) {
     let (mut sites, mut nodes) = (ByCluster::new(), ByCluster::new());
@@ -110,20 +110,19 @@ pub(super) fn check(subjects: &mut [Subject<'_>]) {
         match &subject.parsed {
             Parsed::Cluster(site) => {
                 let site = (subject.role == Role::Whole).then(|| site.clone());
-                sites.entry(subject.name()).or_default().push((subject.namespace(), site));
+                sites.entry(subject.name()).or_default().add(subject.namespace(), site);
             }
             Parsed::Member(_) => {
                 let cluster = subject.text(&["spec", "clusterRef", "name"]);
-                nodes.entry(cluster).or_default().push((subject.namespace(), subject.name()));
+                nodes.entry(cluster).or_default().add(subject.namespace(), subject.name());
             }
             _ => {}
         }
     }
     // Only a site that the input describes once, and as a whole.
     let site = |name: &Name| {
-        let all = sites.get(name.name.as_str())?;
-        let mut found = all.iter().filter(|(namespace, _)| may_be_same(namespace, &name.namespace));
-        found.next().filter(|_| found.next().is_none())?.1.as_ref()
+        let mut found = sites.get(name.name.as_str())?.maybe_in(&name.namespace);
+        found.next().filter(|_| found.next().is_none())?.clone()
     };
     for subject in subjects {
         match &subject.parsed {
@@ -132,18 +131,18 @@ pub(super) fn check(subjects: &mut [Subject<'_>]) {
                 check_version(subject, members.has_discovery);
                 check_engine(subject, &members);
                 if let Some(size) = members.size.filter(|_| subject.role == Role::Whole) {
-                    check_size(subject, size, nodes.get(subject.name()).map_or(&[], Vec::as_slice));
+                    check_size(subject, size, nodes.get(subject.name()));
                 }
             }
             Parsed::Member(_) => {
                 let cluster = Name::new(subject.namespace(), subject.text(&["spec", "clusterRef", "name"]));
-                let members = site(&cluster).and_then(|site| site.members.as_ref());
+                let members = site(&cluster).and_then(|site| site.members);
                 check_version(subject, members.is_some_and(|members| members.has_discovery));
             }
             Parsed::Access(Object::Bucket(bucket)) => {
                 let has_rules = bucket.spec.lifecycle.as_ref().is_some_and(|it| !it.rules.is_empty());
                 let version =
-                    site(&bucket.cluster()).and_then(|site| site.members.as_ref()?.version.as_ref());
+                    site(&bucket.cluster()).and_then(|site| site.members?.version);
                 if let Some(version) = version.filter(|version| has_rules && !version.is_from(2, 3)) {
                     let message = format!(
                         "lifecycle rules need Garage 2.3.0 or newer, but GarageCluster {} runs {version}; raise its spec.image",
@@ -205,14 +204,14 @@ fn check_engine(subject: &mut Subject<'_>, members: &Members) {
     }
 }
 
-/// `nodes` are the namespaces and names of the GarageNodes that name a cluster of this name.
-fn check_size(subject: &mut Subject<'_>, size: Size, nodes: &[(&str, &str)]) {
+/// `nodes` are the names of the GarageNodes that name a cluster of this name.
+fn check_size(subject: &mut Subject<'_>, size: Size, nodes: Option<&ByNamespace<'_, &str>>) {
     let Size { factor, group, expects_others } = size;
     if group >= factor {
         return;
     }
-    let written = nodes.iter().filter(|(namespace, _)| may_be_same(namespace, subject.namespace()));
-    let mut written: BTreeSet<&str> = written.map(|(_, name)| *name).collect();
+    let written = nodes.into_iter().flat_map(|all| all.maybe_in(subject.namespace()));
+    let mut written: BTreeSet<&str> = written.copied().collect();
     // The output of `kubectl get` also has the GarageNodes of the default group.
     let in_group = |name: &str| {
         let ordinal = name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse().ok());

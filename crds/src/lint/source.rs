@@ -8,7 +8,7 @@ use regex_lite::Regex;
 use super::kustomize::{self, Patches, Role};
 use super::report::{Graded, Level, RENDER};
 use super::{Outcome, Severity, Subject, object};
-use crate::text::manifest::{Node, Position, SyntaxError, objects, read};
+use crate::text::manifest::{Node, Position, SyntaxError, declares_our_kind, documents, objects};
 
 const START: Position = Position { line: 1, column: 1 };
 const NO_MANIFEST: &str = "no manifest";
@@ -30,6 +30,13 @@ pub struct Source {
     pub text: String,
     /// Why it is part of the input.
     pub origin: Origin,
+}
+
+impl Source {
+    /// Whether it is no error if this file cannot be read: the user did not name it, and it shows no sign of our objects.
+    pub fn may_be_skipped(&self) -> bool {
+        self.origin != Origin::Named && !declares_our_kind(&self.text) && !kustomize::has_its_name(self)
+    }
 }
 
 /// Why a file is part of the input.
@@ -83,7 +90,7 @@ pub(super) fn read_all(sources: &[Source]) -> (Vec<File<'_>>, Patches) {
     }
     // A generator that fails in a pipeline leaves no output, which must not look like a clean result.
     if !has_manifest
-        && files.iter().all(|file| file.outcome.findings.is_empty())
+        && files.iter().all(|file| !file.outcome.failed() && !file.outcome.is_blocked())
         && let Some(first) = files.first_mut()
     {
         let message =
@@ -98,8 +105,11 @@ impl<'s> File<'s> {
         let mut file =
             Self { source, objects: Vec::new(), outcome: Outcome::default(), content: Content::Empty };
         let mut errors = Vec::new();
-        for document in read(&source.text).1 {
+        for document in documents(&source.text).1 {
             file.outcome.documents += 1;
+            if let Some(SyntaxError { at, message }) = document.ambiguity {
+                file.add(at, Level::Warning, "merge", message);
+            }
             let content = match document.content {
                 Ok(root) => {
                     patches.add_kustomization(source, &root);
@@ -131,6 +141,14 @@ impl<'s> File<'s> {
 
     fn report_syntax(&mut self, errors: Vec<SyntaxError>) {
         let Some(first) = errors.first() else { return };
+        if self.source.may_be_skipped() {
+            // Other programs have their own dialects of YAML and JSON.
+            if self.source.text.contains("apiVersion") {
+                let message = format!("not checked, because kubectl cannot read it: {}", first.message);
+                self.add(first.at, Level::Warning, "syntax", message);
+            }
+            return;
+        }
         let lines: Vec<&str> = self.source.text.lines().collect();
         // The parser can stop one line after the expression.
         let is_at_expression = |error: &SyntaxError| {

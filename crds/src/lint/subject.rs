@@ -1,6 +1,8 @@
 //! One object of the input, and the findings about it.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::path::Path;
 
 use serde_json::Value;
@@ -22,7 +24,7 @@ pub(super) struct Subject<'s> {
     live: &'s dyn Live,
     pub(super) found: Outcome,
     /// Fields whose values are not filled in yet, and would be refused as they are.
-    pub(super) unfilled: Vec<(Position, String)>,
+    pub(super) unfilled: BTreeMap<Position, String>,
     pub(super) parsed: Parsed,
     /// Why the cluster's state could not be read, if that was tried.
     read_failure: Option<Cow<'static, str>>,
@@ -59,7 +61,7 @@ const VALIDATED_FIELDS: [&str; 6] = [
 
 impl<'s> Subject<'s> {
     pub(super) fn new(source: &'s Source, object: &'s Node, role: Role, live: &'s dyn Live) -> Self {
-        let (found, unfilled) = (Outcome::default(), Vec::new());
+        let (found, unfilled) = (Outcome::default(), BTreeMap::new());
         Self { source, object, role, live, found, unfilled, parsed: Parsed::Nothing, read_failure: None }
     }
 
@@ -139,7 +141,7 @@ impl<'s> Subject<'s> {
     }
 
     fn filled(&self, node: &Node) -> Value {
-        let is_filled = |node: &Node| self.unfilled.iter().all(|(at, _)| *at != node.at);
+        let is_filled = |node: &Node| !self.unfilled.contains_key(&node.at);
         match &node.data {
             Data::Scalar(value) => value.clone(),
             Data::List(elements) => elements
@@ -173,9 +175,7 @@ impl<'s> Subject<'s> {
         message: impl Into<String>,
     ) {
         let finding = Graded::new(&self.source.name, at, level.into(), rule, self.title(), message.into());
-        if !self.found.findings.contains(&finding) {
-            self.found.findings.push(finding);
-        }
+        self.found.findings.push(finding);
     }
 
     /// Reports something that the object lacks, unless Kustomize is known to merge it with another manifest.
@@ -196,8 +196,8 @@ impl<'s> Subject<'s> {
 
     /// Records a placeholder. Flux or envsubst substitutes it later, so its value is unknown.
     pub(super) fn unfilled(&mut self, path: &str, node: &Node) {
-        if self.unfilled.iter().all(|(at, _)| *at != node.at) {
-            self.unfilled.push((node.at, path.to_owned()));
+        if let Entry::Vacant(entry) = self.unfilled.entry(node.at) {
+            entry.insert(path.to_owned());
             self.unchecked(node.at, report::PLACEHOLDER, format!("{path} is not filled in yet"));
         }
     }
@@ -250,10 +250,7 @@ impl<'s> Subject<'s> {
 
     pub(super) fn unchecked(&mut self, at: Position, rules: &str, message: impl Into<String>) {
         let (file, object) = (self.source.name.clone(), self.title());
-        let unchecked = Unchecked { file, at, rules: rules.to_owned(), object, message: message.into() };
-        if !self.found.unchecked.contains(&unchecked) {
-            self.found.unchecked.push(unchecked);
-        }
+        self.found.unchecked.push(Unchecked { file, at, rules: rules.to_owned(), object, message: message.into() });
     }
 
     /// The position of an annotation's key, or of the object if the annotation is absent.
@@ -274,9 +271,26 @@ pub(super) fn is_known(namespace: &str) -> bool {
     !namespace.is_empty() && !has_placeholder(namespace)
 }
 
-/// Whether two namespaces can turn out to be the same.
-pub(super) fn may_be_same(one: &str, other: &str) -> bool {
-    one == other || !is_known(one) || !is_known(other)
+/// Values by their namespace, which may be set later.
+pub(super) struct ByNamespace<'s, T>(BTreeMap<Option<&'s str>, Vec<T>>);
+
+impl<T> Default for ByNamespace<'_, T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<'s, T> ByNamespace<'s, T> {
+    pub(super) fn add(&mut self, namespace: &'s str, value: T) {
+        self.0.entry(is_known(namespace).then_some(namespace)).or_default().push(value);
+    }
+
+    /// The values whose namespace can turn out to be this one.
+    pub(super) fn maybe_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a T> {
+        let all: &'a BTreeMap<Option<&'a str>, Vec<T>> = &self.0;
+        let named = if is_known(namespace) { all.range(Some(namespace)..=Some(namespace)) } else { all.range(Some("")..) };
+        all.get(&None).into_iter().chain(named.map(|(_, values)| values)).flatten()
+    }
 }
 
 pub(super) fn contains_placeholder(value: &Value) -> bool {

@@ -1,5 +1,7 @@
 //! Reports the fields that the operator does not run (V40), and values that are probably mistakes.
 
+use std::collections::BTreeSet;
+
 use super::kustomize::{self, Role};
 use super::report::Level;
 use super::{Severity, Subject};
@@ -8,6 +10,7 @@ use crate::validate::{federation_slips, unit_slips};
 
 pub(super) fn warn(subject: &mut Subject<'_>) {
     let value = subject.value();
+    let mut reported: BTreeSet<_> = subject.found.findings.iter().map(|it| it.finding.at).collect();
     for finding in unsupported(&value) {
         let (at, level) = (subject.locate(&finding.path).0, Level::blocker_if(finding.forbids_migration));
         if finding.values == Values::Missing {
@@ -22,7 +25,7 @@ pub(super) fn warn(subject: &mut Subject<'_>) {
             subject.add(at, level, "V40", finding.to_string());
         } else {
             // The schema's warning is more specific: it suggests a spelling or a place.
-            let is_reported = subject.found.findings.iter().any(|other| other.finding.at == at);
+            let is_reported = !reported.insert(at);
             let is_directive = subject.role == Role::Patch
                 && finding.path.last().is_some_and(|key| kustomize::is_directive(key));
             if !is_reported && !is_directive {

@@ -18,6 +18,17 @@ pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     encoding_rs::UTF_8.decode(bytes).0
 }
 
+/// Names a character of this line that only looks like a space, as web pages and word processors insert, with the next step.
+pub fn false_space(line: &str) -> Option<&'static str> {
+    line.chars().find_map(|character| match character {
+        '\u{a0}' => Some("a non-breaking space (U+00A0): replace it with a normal space"),
+        '\u{2000}'..='\u{200b}' | '\u{202f}' | '\u{3000}' => {
+            Some("a typographic or zero-width space: type the line again")
+        }
+        _ => None,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

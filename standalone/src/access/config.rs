@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use holdfast_crds::text::encoding::decode;
+use holdfast_crds::text::encoding::{decode, false_space};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -135,12 +135,14 @@ fn parse(bytes: &[u8], file: &Path) -> Result<Config, String> {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let number = before.matches('\n').count();
             // The line itself may hold a secret.
-            let why = match text.lines().nth(number).and_then(placeholder) {
-                Some(form) => format!(
+            let line = text.lines().nth(number).unwrap_or_default();
+            let why = match (placeholder(line), false_space(line)) {
+                (Some(form), _) => format!(
                     "this is a template with a placeholder ({form}) that was never filled in: pass the rendered file that \
                      Garage runs with"
                 ),
-                None => "not a valid Garage configuration".to_owned(),
+                (None, Some(space)) => format!("this line has {space}"),
+                (None, None) => "not a valid Garage configuration".to_owned(),
             };
             Err(format!("{path}, line {}: {why}", number + 1))
         }

@@ -103,6 +103,7 @@ fn a_configuration_that_cannot_be_used_gets_a_message_with_the_cause() {
             b"[admin]\nadmin_token_file = '/no/such/file'",
             &["/no/such/file", "admin_token_file in", "--admin-token-file"],
         ),
+        (b"[admin]\nadmin_token\xc2\xa0= 'x'\n", &["line 2", "non-breaking space"]),
         (b"# Gr\xf6\xdfe\n", &["not UTF-8", "save it as UTF-8"]),
     ] {
         let what = with_config(text, &[]).unwrap_err().what;

@@ -1,11 +1,12 @@
 //! Writes a converted YAML document in the style of its source. A field that only moved keeps its lines, comments, quotes
 //! and placeholders.
 
+use std::collections::HashMap;
 use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use crate::text::manifest::{Node, comments, has_placeholder, read_yaml, to_yaml};
+use crate::text::manifest::{Node, comments, has_placeholder, read, to_yaml};
 
 /// The mappings whose fields conversion moves or changes one by one. Everything below them stays whole.
 const SPLIT: [&[&str]; 6] =
@@ -16,27 +17,25 @@ const TIERS: Range<usize> = 3..6;
 
 /// The text of `after`, and how many comments of the old text are not in it.
 pub(super) fn rewrite(text: &str, after: &Value) -> (String, usize) {
-    let plain = to_yaml(after);
-    let Some(Ok(node)) = read_yaml(text).pop().map(|document| document.content) else { return (plain, 0) };
+    let Some(Ok(node)) = read(text).1.pop().map(|document| document.content) else { return (to_yaml(after), 0) };
     let source = Source::new(text, &node);
     let kept = source.write(after);
     // Guards against anchors, flow style and other unsupported syntax: the output must parse to the converted value.
     let is_right = |text: &str| {
-        let mut read = read_yaml(text);
+        let mut read = read(text).1;
         read.len() == 1
             && read.pop().and_then(|d| d.content.ok()).is_some_and(|node| node.to_value() == *after)
     };
-    let written =
-        [kept, source.with_placeholders(&plain)].into_iter().find(|text| is_right(text)).unwrap_or(plain);
+    let written = Some(kept).filter(|text| is_right(text)).unwrap_or_else(|| {
+        let plain = to_yaml(after);
+        Some(source.with_placeholders(&plain)).filter(|text| *text != plain && is_right(text)).unwrap_or(plain)
+    });
     let lost = comments(text).saturating_sub(comments(&written));
     (written, lost)
 }
 
 /// A field of one of the split mappings.
 struct Field<'s> {
-    /// Index in [`SPLIT`].
-    within: usize,
-    name: &'s str,
     value: &'s Node,
     /// Its lines, with the comments before it.
     lines: Range<usize>,
@@ -48,17 +47,18 @@ struct Field<'s> {
 
 struct Source<'s> {
     lines: Vec<&'s str>,
-    fields: Vec<Field<'s>>,
+    /// By the index in [`SPLIT`] and the name.
+    fields: HashMap<(usize, &'s str), Field<'s>>,
     /// Comments after the last field of a split mapping that are indented less than its fields.
     tails: Vec<(usize, Range<usize>)>,
-    /// Placeholders without quotes: what they become need not be a string.
-    bare: Vec<&'s str>,
+    /// Placeholders without quotes, by their quoted form. What they become need not be a string.
+    bare: HashMap<String, &'s str>,
 }
 
 impl<'s> Source<'s> {
     fn new(text: &'s str, root: &'s Node) -> Self {
         let lines: Vec<&str> = text.lines().collect();
-        let mut source = Self { fields: Vec::new(), tails: Vec::new(), bare: Vec::new(), lines };
+        let mut source = Self { fields: HashMap::new(), tails: Vec::new(), bare: HashMap::new(), lines };
         source.find_bare(root);
         source.split(0, root, 0..source.lines.len());
         source
@@ -74,7 +74,7 @@ impl<'s> Source<'s> {
             && has_placeholder(text)
             && self.starts_with(node, '$')
         {
-            self.bare.push(text);
+            self.bare.insert(json!(text).to_string(), text);
         }
         node.elements()
             .iter()
@@ -87,7 +87,7 @@ impl<'s> Source<'s> {
         let members = node.members();
         let Some((first, _)) = members.first() else { return };
         let indent = first.at.column - 1;
-        let in_order = members.is_sorted_by(|(a, _), (b, _)| a.at.line < b.at.line);
+        let in_order = members.keys().is_sorted_by(|a, b| a.at.line < b.at.line);
         let in_block = members.iter().all(|(name, _)| {
             let line = self.lines.get(name.at.line - 1).copied().unwrap_or_default();
             region.contains(&(name.at.line - 1)) && line.len() - line.trim_start().len() == indent
@@ -99,11 +99,11 @@ impl<'s> Source<'s> {
         let mut start = region.start;
         for (index, (name, value)) in members.iter().enumerate() {
             let key = name.at.line - 1;
-            let end = match members.get(index + 1) {
+            let end = match members.get_index(index + 1) {
                 Some((next, _)) => self.before_comments(key + 1..next.at.line - 1, indent, true),
                 None => end.max(key + 1),
             };
-            self.fields.push(Field { within, name: &name.text, value, lines: start..end, key, indent });
+            self.fields.insert((within, &name.text), Field { value, lines: start..end, key, indent });
             let path = [SPLIT.get(within).copied().unwrap_or_default(), &[name.text.as_str()]].concat();
             if let Some(inner) = SPLIT.iter().position(|split| *split == path) {
                 self.split(inner, value, key + 1..end);
@@ -141,10 +141,9 @@ impl<'s> Source<'s> {
         out: &mut Vec<String>,
     ) {
         for (name, value) in members {
-            let own = self.fields.iter().find(|field| field.within == within && field.name == name);
-            let elsewhere =
-                self.fields.iter().filter(|field| TIERS.contains(&within) && TIERS.contains(&field.within));
-            let moved = elsewhere.filter(|field| field.name == name);
+            let own = self.fields.get(&(within, name));
+            let elsewhere = TIERS.filter(|_| TIERS.contains(&within));
+            let moved = elsewhere.filter_map(|tier| self.fields.get(&(tier, name)));
             if let Some(same) = own.into_iter().chain(moved).find(|field| field.value.to_value() == *value) {
                 self.copy(same.lines.clone(), same.indent, indent, out);
                 continue;
@@ -156,8 +155,8 @@ impl<'s> Source<'s> {
             let inner = SPLIT.iter().position(|split| *split == path);
             match (value, inner) {
                 (Value::Object(members), Some(inner)) if !members.is_empty() => {
-                    let first = self.fields.iter().find(|field| field.within == inner);
-                    let deeper = if let (Some(own), Some(first)) = (own, first) {
+                    let first = self.fields.iter().find(|((of, _), _)| *of == inner);
+                    let deeper = if let (Some(own), Some((_, first))) = (own, first) {
                         self.copy(own.key..own.key + 1, own.indent, indent, out);
                         first.indent.saturating_sub(own.indent)
                     } else {
@@ -196,9 +195,11 @@ impl<'s> Source<'s> {
 
     /// Unquotes the placeholders that were unquoted in the input.
     fn with_placeholders(&self, text: &str) -> String {
-        self.bare.iter().fold(text.to_owned(), |text, bare| {
-            text.replace(&format!("{}\n", json!(bare)), &format!("{bare}\n"))
-        })
+        let unquoted = |line: &str| {
+            let (before, value) = line.split_at(line.rfind(" \"$")? + 1);
+            Some(format!("{before}{}\n", self.bare.get(value.strip_suffix('\n')?)?))
+        };
+        text.split_inclusive('\n').map(|line| unquoted(line).unwrap_or_else(|| line.to_owned())).collect()
     }
 
     /// Copies lines from one depth to another. An empty line is nothing to begin with.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::rewrite::rewrite;
 use super::{CARRIED_ANNOTATION, ConvertError, Version, convert_value};
 use crate::names::{GROUP, meant_kind};
-use crate::text::manifest::{Format, Position, read};
+use crate::text::manifest::{Format, Position, documents};
 use crate::text::units::count;
 
 /// A stream that was not converted; nothing of it is written then.
@@ -19,11 +19,13 @@ pub struct StreamError {
 }
 
 /// A converted stream.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Converted {
+    /// The format of the input and of the text.
+    pub format: Format,
     /// Its text.
     pub text: String,
-    /// What was left out, with the place of its document, because the version has no place for it.
+    /// What the version has no place for, and values that other tools than kubectl read differently, with their positions.
     pub left_out: Vec<(Position, String)>,
 }
 
@@ -34,57 +36,40 @@ pub struct Converted {
 /// The result is for applying, where the webhook (V12) refuses what only the API server's own conversion may carry along:
 /// a v1beta2 object has nothing in it that only v1beta1 can say.
 pub fn convert_stream(text: &str, to: Version) -> Result<Converted, StreamError> {
-    let (format, documents) = read(text);
+    let (format, documents) = documents(text);
     let mut out = String::new();
     let mut left_out = Vec::new();
-    let several = documents.len() > 1;
+    // The offset up to which the input has been copied or replaced.
+    let mut done = 0;
     for document in documents {
         let node = document.content.map_err(|e| StreamError { at: e.at, message: e.message })?;
-        let before = node.to_value();
+        let (at, before) = (node.at, node.to_value());
+        drop(node);
         let mut lost = Vec::new();
         let after = convert_document(&before, to, &mut lost)
-            .map_err(|e| StreamError { at: node.at, message: e.to_string() })?
+            .map_err(|e| StreamError { at, message: e.to_string() })?
             .filter(|after| *after != before);
-        left_out.extend(lost.into_iter().map(|what| (node.at, what)));
-        match format {
-            Format::Yaml => {
-                if several {
-                    if !out.is_empty() && !out.ends_with('\n') {
-                        out.push('\n');
-                    }
-                    out.push_str("---\n");
-                }
-                if let Some(after) = after {
-                    let (text, lost) = rewrite(document.text, &after);
-                    out.push_str(&text);
-                    if lost > 0 {
-                        let what = format!(
-                            "{} left out: {to} expresses the commented fields differently",
-                            count(lost, "comment")
-                        );
-                        left_out.push((node.at, what));
-                    }
-                } else {
-                    // Only the rest of the line of its `---`: empty lines can be the end of a text.
-                    let text = document.text;
-                    out.push_str(
-                        text.strip_prefix("\r\n").or_else(|| text.strip_prefix('\n')).unwrap_or(text),
-                    );
-                }
-            }
-            Format::Json => {
-                match after {
-                    Some(after) => out.push_str(&serde_json::to_string_pretty(&after).unwrap_or_default()),
-                    None => out.push_str(document.text),
-                }
-                out.push('\n');
-            }
+        drop(before);
+        left_out.extend(lost.into_iter().map(|what| (at, what)));
+        let (Some(after), Some(place)) = (after, text.substr_range(document.text)) else { continue };
+        left_out.extend(document.ambiguity.map(|it| (it.at, it.message)));
+        let (written, lost) = match format {
+            Format::Yaml => rewrite(document.text, &after),
+            Format::Json => (format!("{after:#}"), 0),
+        };
+        if lost > 0 {
+            let lost = count(lost, "comment");
+            left_out.push((at, format!("{lost} left out: {to} expresses the commented fields differently")));
         }
+        out.push_str(&text[done..place.start]);
+        out.push_str(&if document.text.contains("\r\n") { written.replace('\n', "\r\n") } else { written });
+        done = place.end;
     }
-    if text.contains("\r\n") {
-        out = out.replace("\r\n", "\n").replace('\n', "\r\n");
+    out.push_str(&text[done..]);
+    if !out.is_empty() && !out.ends_with('\n') {
+        out.push('\n');
     }
-    Ok(Converted { text: out, left_out })
+    Ok(Converted { format, text: out, left_out })
 }
 
 /// `None` if nothing in it is of a kind that has two versions.
@@ -181,6 +166,7 @@ mod tests {
 
     use super::*;
     use crate::lint::{Offline, lint};
+    use crate::text::manifest::read;
 
     const STREAM: &str = "# the namespace\napiVersion: v1\nkind: Namespace # kept\nmetadata: {name: objects}\n---\napiVersion: garage.rajsingh.info/v1beta1\nkind: GarageCluster\nmetadata:\n  name: site-a\n  annotations:\n    note: 'yes'\nspec:\n  replicas: 3\n  gateway: false\n";
 
@@ -189,7 +175,7 @@ mod tests {
         let out = convert_stream(STREAM, Version::V1beta2).unwrap();
         assert_eq!(
             out.text,
-            "---\n# the namespace\napiVersion: v1\nkind: Namespace # kept\nmetadata: {name: objects}\n---\napiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: site-a\n  annotations:\n    note: 'yes'\nspec:\n  storage:\n    replicas: 3\n"
+            "# the namespace\napiVersion: v1\nkind: Namespace # kept\nmetadata: {name: objects}\n---\napiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: site-a\n  annotations:\n    note: 'yes'\nspec:\n  storage:\n    replicas: 3\n"
         );
         assert_eq!(out.left_out, [], "gateway: false says nothing");
         // A second run changes nothing, whoever saved it meanwhile.
@@ -239,6 +225,13 @@ mod tests {
             let out = convert_stream(&text, Version::V1beta1).unwrap().text;
             assert_eq!(values(&out), values(&text), "{out}");
         }
+    }
+
+    #[test]
+    fn the_text_between_documents_is_kept() {
+        let around = |text: &str| format!("# Licence\n--- # first\n{text}---\n# Source: empty.yaml\n");
+        let converted = |text: &str| convert_stream(text, Version::V1beta2).unwrap().text;
+        assert_eq!(converted(&around(STREAM)), around(&converted(STREAM)));
     }
 
     #[test]

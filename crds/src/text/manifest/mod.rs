@@ -1,17 +1,30 @@
 //! Streams of Kubernetes manifests in YAML or JSON, as Kustomize and Helm write them. Reading records the position of every
 //! key. Writing ensures that kubectl reads back the same values.
 
+mod json;
 mod read;
+mod scalar;
+#[cfg(test)]
+mod tests;
+mod tree;
 mod write;
+mod yaml;
 
+pub(crate) use read::documents;
 pub use read::read;
-pub(crate) use read::{comments, read_yaml};
 pub use write::to_yaml;
+pub(crate) use yaml::comments;
 
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
 use std::sync::LazyLock;
 
+use indexmap::IndexMap;
+use indexmap::map::Slice;
 use regex_lite::Regex;
 use serde_json::Value;
+
+use crate::names::GROUP;
 
 /// A place in a file, both from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
@@ -20,6 +33,22 @@ pub struct Position {
     pub line: usize,
     /// Column, in characters.
     pub column: usize,
+}
+
+impl Position {
+    /// The position after a text that begins here.
+    fn after(self, text: &str) -> Self {
+        match text.rsplit_once('\n') {
+            Some((_, last)) => {
+                Self { line: self.line + text.matches('\n').count(), column: last.chars().count() + 1 }
+            }
+            None => Self { column: self.column + text.chars().count(), ..self },
+        }
+    }
+
+    fn error(self, message: impl Into<String>) -> SyntaxError {
+        SyntaxError { at: self, message: message.into() }
+    }
 }
 
 impl std::fmt::Display for Position {
@@ -50,10 +79,12 @@ pub struct SyntaxError {
 /// One document of a stream.
 #[derive(Debug, Clone)]
 pub struct Document<'t> {
-    /// Its own text, without `---`.
+    /// Its own part of the stream, without the line of its `---`.
     pub text: &'t str,
     /// Its content; `Err` if it cannot be read, the documents after it still are.
     pub content: Result<Node, SyntaxError>,
+    /// The first place in one of our objects that kubectl and Kustomize read differently. `content` follows kubectl.
+    pub ambiguity: Option<SyntaxError>,
 }
 
 /// A value and where it begins.
@@ -72,17 +103,35 @@ pub enum Data {
     Scalar(Value),
     /// A list.
     List(Vec<Node>),
-    /// A mapping in the order of the file; of a key given twice the reader keeps an error instead.
-    Map(Vec<(Name, Node)>),
+    /// A mapping in the order of the file.
+    Map(IndexMap<Name, Node>),
 }
 
-/// A key of a mapping.
-#[derive(Debug, Clone)]
+/// A key of a mapping. Keys are compared by their text.
+#[derive(Debug, Clone, Eq)]
 pub struct Name {
     /// The key.
     pub text: String,
     /// Its first character.
     pub at: Position,
+}
+
+impl PartialEq for Name {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Hash for Name {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+impl Borrow<str> for Name {
+    fn borrow(&self) -> &str {
+        &self.text
+    }
 }
 
 impl Node {
@@ -95,18 +144,16 @@ impl Node {
     /// A key of a mapping with its value.
     pub(crate) fn member(&self, key: &str) -> Option<(&Name, &Self)> {
         match &self.data {
-            Data::Map(members) => {
-                members.iter().find(|(name, _)| name.text == key).map(|(name, node)| (name, node))
-            }
+            Data::Map(members) => members.get_key_value(key),
             _ => None,
         }
     }
 
     /// The members of a mapping; none of anything else.
-    pub(crate) fn members(&self) -> &[(Name, Self)] {
+    pub(crate) fn members(&self) -> &Slice<Name, Self> {
         match &self.data {
-            Data::Map(members) => members,
-            _ => &[],
+            Data::Map(members) => members.as_slice(),
+            _ => Slice::new(),
         }
     }
 
@@ -155,6 +202,19 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
     static PLACEHOLDER: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r"\$([A-Za-z_]|\{[A-Za-z_][A-Za-z0-9_]*[^}]*\})").ok());
     text.contains('$') && PLACEHOLDER.as_ref().is_some_and(|placeholder| placeholder.is_match(text))
+}
+
+/// Whether a text, which need not be valid, has one of our kinds or API versions as a value.
+pub fn declares_our_kind(text: &str) -> bool {
+    // UTF-16 without a byte order mark has a zero beside each letter.
+    let text = text.replace('\0', "");
+    let values_of = |key: &'static str| {
+        let values = text.match_indices(key).map(|(at, key)| &text[at + key.len()..]);
+        values.map(|value| value.trim_start_matches(|c: char| !c.is_ascii_alphanumeric()))
+    };
+    let kinds = ["GarageCluster", "GarageNode", "GarageBucket", "GarageKey", "GarageReferenceGrant"];
+    values_of("apiVersion").any(|value| value.starts_with(GROUP))
+        || values_of("kind").any(|value| kinds.iter().any(|kind| value.starts_with(kind)))
 }
 
 /// The objects of a document: itself, or the items of a `List`.

@@ -40,14 +40,14 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::json;
 
-    use super::super::{Format, read, read_yaml};
+    use super::super::read;
     use super::*;
 
     fn back(value: &Value) -> Value {
         let text = to_yaml(value);
         // A port of libyaml, as kubectl's parser is.
         assert_eq!(serde_norway::from_str::<Value>(&text).ok().as_ref(), Some(value), "{text}");
-        let mut documents = read_yaml(&text);
+        let mut documents = read(&text).1;
         assert_eq!(documents.len(), 1, "{text}");
         documents.pop().unwrap().content.unwrap_or_else(|e| panic!("{e}: {text}")).to_value()
     }
@@ -66,6 +66,11 @@ mod tests {
             "1e3",
             "0x1",
             "0777",
+            "08",
+            "0X1F",
+            "1_000",
+            "1_0.5",
+            "+.inf",
             "1:30",
             "2026-01-01",
             "",
@@ -83,7 +88,7 @@ mod tests {
         ] {
             let text = to_yaml(&json!({"a": word}));
             assert!(text.starts_with("a: '") || text.starts_with("a: \""), "{text}");
-            assert_eq!(back(&json!({"a": word})), json!({"a": word}));
+            assert_eq!(back(&json!({word: word})), json!({word: word}));
         }
     }
 
@@ -116,74 +121,7 @@ mod tests {
         assert_eq!(back(&value), value);
     }
 
-    #[test]
-    fn plain_words_are_what_kubectl_takes_them_for() {
-        let (format, documents) = read(
-            "a: yes\nb: 010\nc: 1_000\nd: -5\ne: 1e3\nf: 1.2.3\ng: 2Ti\nh:\ni: 'yes'\nj: !!str 5\nk: 0x1F\nl: .5\nm: -\n",
-        );
-        assert_eq!(format, Format::Yaml);
-        assert!(documents[0].content.is_err(), "a bare dash is a list entry");
-        let (_, documents) = read(
-            "a: yes\nb: 010\nc: 1_000\nd: -5\ne: 1e3\nf: 1.2.3\ng: 2Ti\nh:\ni: 'yes'\nj: !!str 5\nk: 0x1F\nl: .5\n",
-        );
-        assert_eq!(
-            documents[0].content.as_ref().unwrap().to_value(),
-            json!({"a": true, "b": 8, "c": 1000, "d": -5, "e": 1000.0, "f": "1.2.3", "g": "2Ti", "h": null, "i": "yes", "j": "5", "k": 31, "l": 0.5})
-        );
-    }
-
-    #[test]
-    fn places_are_lines_and_columns_of_the_file() {
-        let text =
-            "# first\n---\na: 1\n---\nmetadata:\n  annotations:\n    k: v\n---\n\n---\n{\"x\": {\"y\": 1}}\n";
-        let (_, documents) = read(text);
-        assert_eq!(documents.len(), 3);
-        let node = documents[1].content.as_ref().unwrap();
-        let (name, value) = node.get(&["metadata", "annotations"]).unwrap().member("k").unwrap();
-        assert_eq!((name.at.to_string(), value.at.to_string()), ("7:5".into(), "7:8".into()));
-        let json = "{\"a\":1}\n  {\n \"b\": 2} ";
-        let (format, documents) = read(json);
-        assert_eq!((format, documents.len()), (Format::Json, 2));
-        assert_eq!(documents[1].content.as_ref().unwrap().member("b").unwrap().0.at.to_string(), "3:2");
-        assert_eq!(documents[1].content.as_ref().unwrap().at.to_string(), "2:3");
-    }
-
-    #[test]
-    fn a_broken_document_does_not_hide_the_others() {
-        let (_, documents) =
-            read("a: 1\n---\nb: [1\n---\nc: 3\n---\nd: 1\nd: 2\n---\ne: *none\n---\nf: &x 1\ng: *x\n");
-        let kinds: Vec<bool> = documents.iter().map(|d| d.content.is_ok()).collect();
-        assert_eq!(kinds, [true, false, true, false, false, true]);
-        assert_eq!(
-            documents[3].content.as_ref().unwrap_err().to_string(),
-            "8:1: the key \"d\" is given twice"
-        );
-        assert_eq!(documents[5].content.as_ref().unwrap().to_value(), json!({"f": 1, "g": 1}));
-    }
-
-    #[test]
-    fn a_space_that_is_none_is_named() {
-        let text = "a: 1\n---\nkind:\u{a0}GarageCluster\nmetadata:\n  name: a\n";
-        let error = read(text).1.pop().unwrap().content.unwrap_err();
-        assert!(error.message.contains("line 3 has a non-breaking space"), "{error}");
-    }
-
-    #[test]
-    fn aliases_and_depth_are_bounded() {
-        let lines =
-            (1..12).map(|i| format!("a{i}: &a{i} [{}]\n", vec![format!("*a{}", i - 1); 10].join(", ")));
-        let bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned() + &lines.collect::<String>();
-        assert!(read(&bomb).1[0].content.is_err());
-        assert!(read(&"[".repeat(100_000)).1[0].content.is_err());
-        assert!(read(&format!("a: {}", "[".repeat(100_000))).1[0].content.is_err());
-        assert!(read(&"- ".repeat(100_000)).1[0].content.is_err());
-    }
-
-    #[test]
-    fn explicit_keys_override_merged_mappings() {
-        let (_, documents) = read("base: &b {x: 1, y: 2}\nuse:\n  <<: *b\n  y: 3\n");
-        assert_eq!(documents[0].content.as_ref().unwrap().to_value()["use"], json!({"x": 1, "y": 3}));
-    }
+    const NUMERIC: &str = "[-+]?[0189_.]{1,3}[xXoObBeE]?[-+]?[0189_]{0,2}";
 
     fn value() -> impl Strategy<Value = Value> {
         let leaf = prop_oneof![
@@ -193,11 +131,12 @@ mod tests {
             any::<u64>().prop_map(Value::from),
             any::<String>().prop_map(Value::from),
             "[ a-zA-Z0-9:#'\"\\\\{}\\[\\],&*!|>%@`\n\t~.-]{0,12}".prop_map(Value::from),
+            NUMERIC.prop_map(Value::from),
         ];
         leaf.prop_recursive(4, 20, 4, |inner| {
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-                prop::collection::vec(("[ a-z:#'0-9<-]{0,6}", inner), 0..4)
+                prop::collection::vec((prop_oneof!["[ a-z:#'0-9<-]{0,6}", NUMERIC], inner), 0..4)
                     .prop_map(|m| Value::Object(m.into_iter().collect())),
             ]
         })
@@ -208,11 +147,6 @@ mod tests {
         fn what_is_written_is_read_back(value in value()) {
             let value = json!({"root": value});
             prop_assert_eq!(back(&value), value);
-        }
-
-        #[test]
-        fn no_text_makes_the_reader_panic(text in "[ a-z:#'\"\\\\{}\\[\\],&*!|>%@`\n\t~.<-]{0,60}") {
-            read(&text);
         }
     }
 }
