@@ -1,17 +1,29 @@
 //! Reads a live cluster for `lint --context`.
 
 use std::borrow::Cow;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Needs};
+use holdfast_crds::buckets::{GarageBucket, GarageKey, GarageReferenceGrant, Name};
 use holdfast_crds::lint::Live;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::validate::{Fact, StoredMember};
-use kube::api::{GetParams, ListParams};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{DynamicObject, GetParams, ListParams, ObjectList};
 use kube::config::KubeConfigOptions;
 use kube::core::Request;
-use kube::{Api, Client, Config, Resource};
+use kube::{Client, Config, Resource};
+
+/// The JSON of each object in a list.
+type Objects = Rc<BTreeMap<Name, String>>;
+
+/// Objects in one answer.
+const PAGE: u32 = 500;
+
+const UNREADABLE: Cow<'static, str> = Cow::Borrowed("the cluster could not be read");
 
 /// Deadline of one read.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -22,6 +34,10 @@ pub(crate) struct Cluster {
     client: Client,
     /// The context's namespace, for objects that specify none.
     namespace: String,
+    /// Each list by its path, so that it is read once.
+    lists: RefCell<BTreeMap<String, Fact<Objects>>>,
+    /// A read got no answer. Each further one would wait for the deadline too.
+    is_silent: Cell<bool>,
 }
 
 impl Cluster {
@@ -47,19 +63,61 @@ impl Cluster {
                 .map_err(|error| format!("context {context:?}: {error}"))?;
             Ok::<_, String>((client, namespace))
         })?;
-        Ok(Self { runtime, client, namespace })
+        Ok(Self { runtime, client, namespace, lists: RefCell::default(), is_silent: Cell::new(false) })
     }
 
     /// One read; what cannot be read is unknown, and its rule stays unchecked.
     fn read<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Fact<Option<T>> {
+        if self.is_silent.get() {
+            return Fact::Unknown(UNREADABLE);
+        }
         match self.runtime.block_on(async { tokio::time::timeout(DEADLINE, call).await }) {
             Ok(Ok(value)) => Fact::Known(Some(value)),
             Ok(Err(kube::Error::Api(status))) if status.is_not_found() => Fact::Known(None),
             Ok(Err(kube::Error::Api(status))) if status.is_forbidden() => {
                 Fact::Unknown(Cow::Borrowed("the cluster does not permit reading it"))
             }
-            _ => Fact::Unknown(Cow::Borrowed("the cluster could not be read")),
+            other => {
+                self.is_silent.set(other.is_err());
+                Fact::Unknown(UNREADABLE)
+            }
         }
+    }
+
+    fn objects<K: Resource<DynamicType = ()>>(&self, namespace: Option<&str>) -> Fact<Objects> {
+        let mut lists = self.lists.borrow_mut();
+        lists.entry(K::url_path(&(), namespace)).or_insert_with_key(|path| self.read_list(path)).clone()
+    }
+
+    fn read_list(&self, path: &str) -> Fact<Objects> {
+        let (mut all, mut params) = (BTreeMap::new(), ListParams::default().limit(PAGE));
+        loop {
+            let Ok(request) = Request::new(path).list(&params) else { return Fact::Unknown(UNREADABLE) };
+            let page = match self.read(self.client.request::<ObjectList<DynamicObject>>(request)) {
+                Fact::Known(Some(page)) => page,
+                // The CRD is not installed.
+                Fact::Known(None) => return Fact::Known(Rc::default()),
+                Fact::Unknown(why) => return Fact::Unknown(why),
+            };
+            for mut object in page.items {
+                object.metadata.managed_fields = None;
+                all.insert(Name::of(&object), serde_json::json!(object).to_string());
+            }
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                return Fact::Known(Rc::new(all));
+            }
+        }
+    }
+
+    /// One object, from the first of these lists that the user may read, or else on its own.
+    fn listed<K: Resource<DynamicType = ()>>(&self, lists: &[Option<&str>], namespace: &str, name: &str) -> Fact<Option<String>> {
+        for scope in lists {
+            if let Fact::Known(all) = self.objects::<K>(*scope) {
+                return Fact::Known(all.get(&Name::new(namespace, name)).cloned());
+            }
+        }
+        self.json::<K>(namespace, name)
     }
 
     fn json<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) -> Fact<Option<String>> {
@@ -81,35 +139,38 @@ impl Live for Cluster {
     }
 
     fn node(&self, namespace: &str, name: &str) -> Fact<Option<String>> {
-        self.json::<GarageNode>(namespace, name)
+        self.listed::<GarageNode>(&[Some(namespace)], namespace, name)
     }
 
     fn stored(&self, kind: &str, namespace: &str, name: &str) -> Fact<Option<String>> {
         match kind {
-            "GarageBucket" => self.json::<GarageBucket>(namespace, name),
-            "GarageKey" => self.json::<GarageKey>(namespace, name),
+            "GarageBucket" => self.listed::<GarageBucket>(&[None, Some(namespace)], namespace, name),
+            "GarageKey" => self.listed::<GarageKey>(&[None, Some(namespace)], namespace, name),
             _ => Fact::Known(None),
         }
     }
 
-    fn catalog(&self, needs: &Needs) -> Fact<Catalog> {
-        match self.read(holdfast_webhook::read_catalog(&self.client, &[], needs)) {
-            Fact::Known(Some(catalog)) => Fact::Known(catalog),
-            Fact::Known(None) => Fact::Unknown(Cow::Borrowed("the CRDs are not installed")),
+    fn list(&self, kind: &str, namespace: Option<&str>) -> Fact<Vec<String>> {
+        let objects = match kind {
+            "GarageBucket" => self.objects::<GarageBucket>(namespace),
+            "GarageKey" => self.objects::<GarageKey>(namespace),
+            "GarageReferenceGrant" => self.objects::<GarageReferenceGrant>(namespace),
+            "Namespace" => self.objects::<Namespace>(None),
+            _ => Fact::default(),
+        };
+        match objects {
+            Fact::Known(all) => Fact::Known(all.values().cloned().collect()),
             Fact::Unknown(why) => Fact::Unknown(why),
         }
     }
 
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<StoredMember>> {
-        let api: Api<GarageNode> = Api::namespaced(self.client.clone(), namespace);
-        match self.read(async { api.list(&ListParams::default()).await }) {
-            Fact::Known(list) => {
-                let nodes = list.iter().flat_map(|list| &list.items);
-                Fact::Known(
-                    nodes.filter_map(|node| holdfast_webhook::member(node, namespace, cluster)).collect(),
-                )
-            }
-            Fact::Unknown(why) => Fact::Unknown(why),
-        }
+        let all = match self.objects::<GarageNode>(Some(namespace)) {
+            Fact::Known(all) => all,
+            Fact::Unknown(why) => return Fact::Unknown(why),
+        };
+        let nodes: Result<Vec<GarageNode>, _> = all.values().map(|json| serde_json::from_str(json)).collect();
+        let Ok(nodes) = nodes else { return Fact::Unknown(UNREADABLE) };
+        Fact::Known(nodes.iter().filter_map(|node| holdfast_webhook::member(node, namespace, cluster)).collect())
     }
 }

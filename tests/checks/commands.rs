@@ -199,8 +199,8 @@ fn lint_reads_standard_input_and_says_what_needs_a_cluster() {
     assert_eq!(run(&["lint", "-"], "kind: ConfigMap\napiVersion: v1\n").status.code(), Some(0));
 }
 
-/// An API server that serves one object at one path, and records the requested paths.
-fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<String>>>) {
+/// An API server that has these answers by path, and records the requested paths.
+fn api_server(answer: impl Fn(&str) -> Option<(&'static str, String)> + Send + 'static) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let asked = Arc::new(Mutex::new(Vec::new()));
@@ -216,8 +216,8 @@ fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<Stri
             }
             let target = first.split(' ').nth(1).unwrap_or_default();
             let asked = target.split('?').next().unwrap_or_default().to_owned();
-            let (code, body) = if asked == path {
-                ("200 OK", object.clone())
+            let (code, body) = if let Some(answer) = answer(target.trim_end_matches('?')) {
+                answer
             } else if asked.ends_with("/garagenodes") {
                 let list = json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNodeList",
                                   "metadata": {}, "items": []});
@@ -238,6 +238,46 @@ fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<Stri
     (url, asked)
 }
 
+#[test]
+fn lint_with_a_context_reads_each_list_once() {
+    let object = |kind: &str, namespace: &str, index: usize, spec: Value| {
+        let metadata = json!({"namespace": namespace, "name": format!("app-{index}")});
+        json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": kind, "metadata": metadata, "spec": spec})
+    };
+    let keys = (0..20).map(|index| {
+        let spec = json!({"clusterRef": {"name": "site", "namespace": "objects"}});
+        object("GarageKey", &format!("team-{}", index % 2), index, spec).to_string()
+    });
+    let keys: String = keys.collect();
+    // A user who may read only some namespaces costs one list for each of them.
+    for (may_list_all, reads) in [(true, 3), (false, 6)] {
+        let (url, asked) = api_server(move |target| {
+            if !may_list_all && !target.contains("/namespaces/") {
+                return Some(("403 Forbidden", json!({"status": "Failure", "reason": "Forbidden", "code": 403}).to_string()));
+            }
+            let from = json!({"from": [{"kind": "GarageKey", "namespace": "team-0"}]});
+            let (next, items) = match (target.contains("/garagereferencegrants?"), target.contains("continue=")) {
+                (true, false) => ("next", vec![]),
+                (true, true) => ("", vec![object("GarageReferenceGrant", "objects", 0, from)]),
+                (false, _) => ("", vec![]),
+            };
+            let list = json!({"metadata": {"continue": next}, "items": items});
+            target.contains('?').then(|| ("200 OK", list.to_string()))
+        });
+        let kubeconfig = tempfile::NamedTempFile::new().unwrap();
+        let written = json!({
+            "clusters": [{"name": "one", "cluster": {"server": url}}],
+            "contexts": [{"name": "one", "context": {"cluster": "one"}}],
+        });
+        std::fs::write(&kubeconfig, written.to_string()).unwrap();
+        let output = run_with(&["lint", "-", "--context", "one"], &keys, Some(kubeconfig.path()));
+        let printed = text(&output.stdout) + &text(&output.stderr);
+        assert!(printed.contains("0 errors, 10 blockers, 0 warnings, 0 unchecked"), "{printed}");
+        let asked = asked.lock().unwrap();
+        assert_eq!(asked.len(), reads, "{asked:?}");
+    }
+}
+
 /// kubectl would update the existing object, so the report must not validate it as a creation.
 #[test]
 fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
@@ -249,7 +289,7 @@ fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
     let object: Value = serde_norway::from_str(&manifest).unwrap();
     let name = object["metadata"]["name"].as_str().unwrap();
     let path = format!("/apis/garage.rajsingh.info/v1beta2/namespaces/objects/garageclusters/{name}");
-    let (url, asked) = api_server(path.leak(), object.to_string());
+    let (url, asked) = api_server(move |asked| (asked == path).then(|| ("200 OK", object.to_string())));
     let folder = tempfile::tempdir().unwrap();
     let kubeconfig = folder.path().join("config");
     let context = |name: &str, namespace: Value| json!({"name": name, "context": {"cluster": "one", "user": "one", "namespace": namespace}});
@@ -335,7 +375,7 @@ fn the_plugin_takes_the_proxy_and_the_namespace_that_kubectl_would_take() {
     let site = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
         "metadata": {"name": "site-a", "namespace": "default"}, "spec": {"replication": {"factor": 3}}});
     let path = "/apis/garage.rajsingh.info/v1beta2/namespaces/default/garageclusters/site-a";
-    let (url, asked) = api_server(path, site.to_string());
+    let (url, asked) = api_server(move |asked| (asked == path).then(|| ("200 OK", site.to_string())));
     let (address, through) = proxy(url.strip_prefix("http://").unwrap().to_owned());
     let folder = tempfile::tempdir().unwrap();
     let kubeconfig = folder.path().join("config");

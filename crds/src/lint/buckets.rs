@@ -33,7 +33,7 @@ pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str) {
 }
 
 /// Runs the admission rules. What the cluster cannot answer, the grants of the input may.
-pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &Grants) {
+pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &mut Grants) {
     let Parsed::Access(object) = &subject.parsed else { return };
     let (object, value) = (object.clone(), subject.value());
     let (kind, live) = (subject.text(&["kind"]), subject.live());
@@ -41,16 +41,17 @@ pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &Grants) {
         Fact::Known(Some(json)) => serde_json::from_str(&json).ok().and_then(|old| Object::parse(kind, &old)),
         _ => None,
     };
-    let catalog = object.needs().and_then(|needs| match live.catalog(&needs) {
-        Fact::Known(catalog) => Some(catalog),
-        Fact::Unknown(_) => {
-            grants.decide(subject, &object, &needs);
-            None
+    let needs = object.needs();
+    let catalog = needs.as_ref().and_then(|needs| {
+        let catalog = grants.stored(live, &object, old.as_ref(), needs);
+        if catalog.is_none() {
+            grants.decide(subject, &object, needs);
         }
+        catalog
     });
     let refused = object.admission(old.as_ref(), catalog.as_ref()).refused;
-    if let Some(catalog) = catalog {
-        for problem in grants.apply_to(catalog, &object, &refused) {
+    if let Some(needs) = needs.filter(|_| catalog.is_some()) {
+        for problem in grants.once_applied(&object, &needs, &refused) {
             report_problem(subject, &value, Level::Blocker, problem);
         }
     }

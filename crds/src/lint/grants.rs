@@ -9,12 +9,14 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use super::Subject;
+use super::catalog::{Index, UNPLACED, narrow};
+use super::stored::Stored;
+use super::{Live, Subject};
 use super::kustomize::{self, Role};
 use super::report::Level;
 use super::subject::{Parsed, contains_placeholder, is_known};
 use crate::buckets::{
-    BucketScope, Catalog, FromKind, GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom, GrantTo, Name,
+    BucketScope, Catalog, FromKind, GarageReferenceGrantSpec, GrantFrom, GrantTo, Name,
     Needs, Object, Problem, Rule, ToKind,
 };
 use crate::ids::Quoted;
@@ -28,8 +30,11 @@ const ANY_NAMESPACE: &str = "any";
 
 #[derive(Default)]
 pub(super) struct Grants {
-    certain: Catalog,
-    possible: Catalog,
+    certain: Index,
+    possible: Index,
+    stored: Stored,
+    /// The grants of the input. The namespace is [`UNPLACED`] if it is set later.
+    names: BTreeSet<Name>,
     /// The namespaces of which the input has a grant.
     namespaces: BTreeSet<String>,
     /// The namespace of a grant is set later.
@@ -39,26 +44,25 @@ pub(super) struct Grants {
 impl Grants {
     pub(super) fn of(subjects: &[Subject<'_>]) -> Self {
         let mut grants = Self::default();
-        let mut referred_to = BTreeSet::new();
         for subject in subjects {
             if subject.text(&["kind"]) == "Namespace" {
                 grants.add_namespace(subject);
             }
             let Parsed::Access(object) = &subject.parsed else { continue };
-            referred_to.extend(object.needs().into_iter().flat_map(|needs| needs.grants));
             let labels = if is_known(subject.namespace()) { BTreeMap::new() } else { any_namespace() };
             grants.possible.namespaces.insert(subject.namespace().to_owned(), labels);
             if let Object::Bucket(bucket) = object {
-                grants.certain.buckets.insert(Name::of(&**bucket), bucket.clone().into());
+                let bucket = Arc::from(bucket.clone());
+                grants.certain.add_bucket(&bucket);
+                grants.possible.add_bucket(&bucket);
             }
         }
-        grants.possible.buckets = grants.certain.buckets.clone();
         let is_grant = |subject: &&Subject<'_>| {
             subject.text(&["kind"]) == "GarageReferenceGrant"
                 && subject.text(&["apiVersion"]).starts_with(GROUP)
         };
-        for (index, subject) in subjects.iter().filter(is_grant).enumerate() {
-            grants.add_grant(subject, index, &referred_to);
+        for subject in subjects.iter().filter(is_grant) {
+            grants.add_grant(subject);
         }
         grants
     }
@@ -71,35 +75,28 @@ impl Grants {
         self.certain.namespaces.insert(subject.name().to_owned(), labels.collect());
     }
 
-    fn add_grant(&mut self, subject: &Subject<'_>, index: usize, referred_to: &BTreeSet<String>) {
+    fn add_grant(&mut self, subject: &Subject<'_>) {
         let written = match &subject.parsed {
             Parsed::Access(Object::Grant(grant)) if subject.role == Role::Whole => Some(&**grant),
             _ => None,
         };
-        // An input can have two grants of one name, such as those of two overlays.
-        let insert = |catalog: &mut Catalog, namespace: &str, grant: Arc<GarageReferenceGrant>| {
-            let mut name = Name::new(namespace, subject.name());
-            if catalog.grants.contains_key(&name) {
-                name.name = format!("{}/{index}", name.name);
-            }
-            catalog.grants.insert(name, grant);
-        };
         let namespace = subject.namespace();
         if let Some(grant) = written.filter(|_| !namespace.is_empty()) {
-            insert(&mut self.certain, namespace, grant.clone().into());
+            self.certain.add_grant(namespace, &grant.spec);
         }
         let has_open_value =
             subject.object.get(&["spec"]).is_some_and(|spec| contains_placeholder(&spec.to_value()));
-        let spec = written.filter(|_| !has_open_value).map_or_else(everything, |grant| widened(&grant.spec));
-        let possible = Arc::new(GarageReferenceGrant::new(subject.name(), spec));
-        if is_known(namespace) {
+        let specs = written.filter(|_| !has_open_value).map_or_else(|| vec![everything()], |grant| widened(&grant.spec));
+        let namespace = if is_known(namespace) {
             self.namespaces.insert(namespace.to_owned());
-            insert(&mut self.possible, namespace, possible);
+            namespace
         } else {
             self.has_unplaced = true;
-            for namespace in referred_to {
-                insert(&mut self.possible, namespace, possible.clone());
-            }
+            UNPLACED
+        };
+        self.names.insert(Name::new(namespace, subject.name()));
+        for spec in &specs {
+            self.possible.add_grant(namespace, spec);
         }
     }
 
@@ -108,12 +105,13 @@ impl Grants {
         if subject.role == Role::Patch {
             return;
         }
-        let (mut open, has_namespace) = (object.forbidden(&self.certain), is_known(subject.namespace()));
+        let forbidden = |index| object.forbidden(&narrow(&[index], &[object], needs));
+        let (mut open, has_namespace) = (forbidden(&self.certain), is_known(subject.namespace()));
         open.retain(|problem| problem.rule != Rule::B5);
-        let ungranted = needs.grants.difference(&self.namespaces).next();
+        let ungranted = needs.grants.iter().find(|namespace| !self.namespaces.contains(*namespace));
         let mut is_reported = false;
-        for problem in object.forbidden(&self.possible) {
-            if open.is_empty() || problem.names.iter().any(|name| has_placeholder(name)) {
+        for problem in if open.is_empty() { Vec::new() } else { forbidden(&self.possible) } {
+            if problem.names.iter().any(|name| has_placeholder(name)) {
                 continue;
             }
             let (level, condition) = match (problem.rule, problem.field) {
@@ -157,17 +155,19 @@ impl Grants {
         }
     }
 
+    /// What admission would read now for this change, if the cluster shows it.
+    pub(super) fn stored(&mut self, live: &dyn Live, object: &Object, old: Option<&Object>, needs: &Needs) -> Option<Catalog> {
+        let is_replaced =
+            |name: &Name| self.names.contains(name) || self.names.contains(&Name::new(UNPLACED, &name.name));
+        let versions: Vec<&Object> = old.into_iter().chain([object]).collect();
+        let is_known = self.stored.load(live, needs, &is_replaced);
+        is_known.then(|| narrow(&[&self.stored.kept, &self.stored.replaced], &versions, needs))
+    }
+
     /// With a cluster, the references that admission accepts, but that nothing will allow once the input is applied.
-    pub(super) fn apply_to(&self, mut live: Catalog, object: &Object, refused: &[Problem]) -> Vec<Problem> {
-        let needs = object.needs().unwrap_or_default();
-        live.grants.extend((*self.possible.grants).clone());
-        if needs.buckets {
-            for (name, bucket) in &self.possible.buckets {
-                live.buckets.entry(name.clone()).or_insert_with(|| bucket.clone());
-            }
-        }
-        live.namespaces.entry(needs.namespace).or_default();
-        let mut lost = object.admission(None, Some(&live)).postponed;
+    pub(super) fn once_applied(&self, object: &Object, needs: &Needs, refused: &[Problem]) -> Vec<Problem> {
+        let catalog = narrow(&[&self.stored.kept, &self.possible], &[object], needs);
+        let mut lost = object.admission(None, Some(&catalog)).postponed;
         lost.retain(|problem| !refused.iter().any(|it| it.field == problem.field));
         lost
     }
@@ -182,13 +182,13 @@ fn selecting(kind: FromKind, match_labels: Option<BTreeMap<String, String>>) -> 
     GrantFrom { kind, namespace: None, namespace_selector: Some(selector) }
 }
 
-/// A grant whose selectors match every namespace, and whose named namespaces also match one that is set later.
-fn widened(spec: &GarageReferenceGrantSpec) -> GarageReferenceGrantSpec {
-    let more = spec
-        .from
-        .iter()
-        .map(|entry| selecting(entry.kind, entry.namespace_selector.is_none().then(any_namespace)));
-    GarageReferenceGrantSpec { from: spec.from.iter().cloned().chain(more).collect(), to: spec.to.clone() }
+/// Grants in which the selectors match every namespace, and the named namespaces also match one that is set later.
+fn widened(spec: &GarageReferenceGrantSpec) -> Vec<GarageReferenceGrantSpec> {
+    let named = spec.from.iter().filter(|entry| entry.namespace_selector.is_none()).cloned().collect();
+    let wide: BTreeSet<_> = spec.from.iter().map(|entry| (entry.kind, entry.namespace_selector.is_none())).collect();
+    let wide = wide.into_iter().map(|(kind, is_named)| selecting(kind, is_named.then(any_namespace))).collect();
+    // The second one names no tenant, so the index keeps it once for all tenants.
+    [named, wide].map(|from| GarageReferenceGrantSpec { from, to: spec.to.clone() }).into()
 }
 
 /// The most that a grant can allow.

@@ -6,7 +6,6 @@ use std::fmt::Write as _;
 use rstest::rstest;
 
 use super::*;
-use crate::buckets::{Name, Object};
 use crate::text::manifest::read;
 
 const ID: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
@@ -273,14 +272,9 @@ impl Live for Granting {
         let json = |text: &String| read(text).1.remove(0).content.unwrap().to_value().to_string();
         Fact::Known(self.1.as_ref().filter(|_| kind == "GarageKey").map(json))
     }
-    fn catalog(&self, _: &Needs) -> Fact<Catalog> {
-        let mut catalog = Catalog::default();
-        for document in read(&self.0).1 {
-            let value = document.content.unwrap().to_value();
-            let Some(Object::Grant(grant)) = Object::parse("GarageReferenceGrant", &value) else { panic!() };
-            catalog.grants.insert(Name::of(&*grant), grant.into());
-        }
-        Fact::Known(catalog)
+    fn list(&self, kind: &str, _: Option<&str>) -> Fact<Vec<String>> {
+        let all = read(&self.0).1.into_iter().map(|document| document.content.unwrap().to_value());
+        Fact::Known(all.filter(|object| object["kind"] == kind).map(|object| object.to_string()).collect())
     }
 }
 
@@ -301,6 +295,9 @@ fn with_a_cluster_the_grants_of_the_input_replace_the_stored_ones() {
     expect(&against(&narrow, true, ""), &["blocker B4"], "bucketScope");
     expect(&against(&narrow, true, &wide), &[], "");
     expect(&against("", false, &wide), &[], "");
+    let selecting = wide.replace(APPS, TEAM) + "---\n{kind: Namespace, metadata: {name: apps, labels: {team: a}}}";
+    expect(&against(&selecting, false, ""), &[], "");
+    expect(&against(&selecting.replace("name: apps", "name: web"), false, ""), &["blocker B3"], "");
     expect(&against("", false, ""), &["blocker B3"], "name: site}]\n");
 }
 

@@ -5,6 +5,7 @@
 //! what was not checked.
 
 mod buckets;
+mod catalog;
 mod cel;
 mod cluster;
 mod duplicates;
@@ -22,6 +23,7 @@ mod schema;
 mod sites;
 mod snapshots;
 mod source;
+mod stored;
 mod subject;
 mod support;
 #[cfg(test)]
@@ -32,7 +34,6 @@ pub(crate) use report::Unchecked;
 pub use report::{Finding, Outcome, Report, Severity};
 pub use source::{Origin, Source};
 
-use crate::buckets::{Catalog, Needs};
 use crate::validate::{Fact, StoredMember};
 use subject::Subject;
 
@@ -48,8 +49,8 @@ pub trait Live {
     fn stored(&self, _kind: &str, _namespace: &str, _name: &str) -> Fact<Option<String>> {
         Fact::default()
     }
-    /// The buckets, keys and grants that validating an object's references needs.
-    fn catalog(&self, _needs: &Needs) -> Fact<Catalog> {
+    /// JSON of every GarageBucket, GarageKey, GarageReferenceGrant or Namespace, in one namespace or in all.
+    fn list(&self, _kind: &str, _namespace: Option<&str>) -> Fact<Vec<String>> {
         Fact::default()
     }
     /// The namespace that kubectl uses for an object without one, or `None` if it is unknown.
@@ -91,9 +92,9 @@ pub fn lint_all(sources: &[Source], live: &dyn Live) -> Outcome {
         .collect();
     subjects.iter_mut().for_each(object::check);
 
-    let grants = grants::Grants::of(&subjects);
+    let mut grants = grants::Grants::of(&subjects);
     for subject in &mut subjects {
-        buckets::check_rules(subject, &grants);
+        buckets::check_rules(subject, &mut grants);
     }
     references::check(&mut subjects);
     duplicates::check(&mut subjects);
