@@ -139,7 +139,9 @@ fn source(file: &Path, origin: Origin) -> Result<Source, String> {
     let (bytes, path) = (std::fs::read(file).map_err(failed)?, std::path::absolute(file).map_err(failed)?);
     let source = |text| Source { name: name.clone(), path: Some(path.clone()), text, origin };
     into_text(bytes).map(source).or_else(|(bytes, error)| {
-        Some(source(decode_lossy(&bytes).into_owned())).filter(Source::may_be_skipped).ok_or_else(|| failed(error))
+        Some(source(decode_lossy(&bytes).into_owned()))
+            .filter(Source::may_be_skipped)
+            .ok_or_else(|| failed(error))
     })
 }
 

@@ -111,7 +111,12 @@ impl Cluster {
     }
 
     /// One object, from the first of these lists that the user may read, or else on its own.
-    fn listed<K: Resource<DynamicType = ()>>(&self, lists: &[Option<&str>], namespace: &str, name: &str) -> Fact<Option<String>> {
+    fn listed<K: Resource<DynamicType = ()>>(
+        &self,
+        lists: &[Option<&str>],
+        namespace: &str,
+        name: &str,
+    ) -> Fact<Option<String>> {
         for scope in lists {
             if let Fact::Known(all) = self.objects::<K>(*scope) {
                 return Fact::Known(all.get(&Name::new(namespace, name)).cloned());
@@ -171,6 +176,8 @@ impl Live for Cluster {
         };
         let nodes: Result<Vec<GarageNode>, _> = all.values().map(|json| serde_json::from_str(json)).collect();
         let Ok(nodes) = nodes else { return Fact::Unknown(UNREADABLE) };
-        Fact::Known(nodes.iter().filter_map(|node| holdfast_webhook::member(node, namespace, cluster)).collect())
+        Fact::Known(
+            nodes.iter().filter_map(|node| holdfast_webhook::member(node, namespace, cluster)).collect(),
+        )
     }
 }

@@ -200,7 +200,9 @@ fn lint_reads_standard_input_and_says_what_needs_a_cluster() {
 }
 
 /// An API server that has these answers by path, and records the requested paths.
-fn api_server(answer: impl Fn(&str) -> Option<(&'static str, String)> + Send + 'static) -> (String, Arc<Mutex<Vec<String>>>) {
+fn api_server(
+    answer: impl Fn(&str) -> Option<(&'static str, String)> + Send + 'static,
+) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let asked = Arc::new(Mutex::new(Vec::new()));
@@ -253,14 +255,18 @@ fn lint_with_a_context_reads_each_list_once() {
     for (may_list_all, reads) in [(true, 3), (false, 6)] {
         let (url, asked) = api_server(move |target| {
             if !may_list_all && !target.contains("/namespaces/") {
-                return Some(("403 Forbidden", json!({"status": "Failure", "reason": "Forbidden", "code": 403}).to_string()));
+                return Some((
+                    "403 Forbidden",
+                    json!({"status": "Failure", "reason": "Forbidden", "code": 403}).to_string(),
+                ));
             }
             let from = json!({"from": [{"kind": "GarageKey", "namespace": "team-0"}]});
-            let (next, items) = match (target.contains("/garagereferencegrants?"), target.contains("continue=")) {
-                (true, false) => ("next", vec![]),
-                (true, true) => ("", vec![object("GarageReferenceGrant", "objects", 0, from)]),
-                (false, _) => ("", vec![]),
-            };
+            let (next, items) =
+                match (target.contains("/garagereferencegrants?"), target.contains("continue=")) {
+                    (true, false) => ("next", vec![]),
+                    (true, true) => ("", vec![object("GarageReferenceGrant", "objects", 0, from)]),
+                    (false, _) => ("", vec![]),
+                };
             let list = json!({"metadata": {"continue": next}, "items": items});
             target.contains('?').then(|| ("200 OK", list.to_string()))
         });

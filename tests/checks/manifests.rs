@@ -73,7 +73,8 @@ fn the_reader_agrees_with_kubectl() {
     let mut wrong = Vec::new();
     for stream in FORMS.iter().map(|form| format!("{CONFIG_MAP}{form}")).chain(whole) {
         let documents = holdfast_crds::text::manifest::read(&stream).1;
-        let ours: Option<Vec<Value>> = documents.into_iter().map(|it| Some(it.content.ok()?.to_value())).collect();
+        let ours: Option<Vec<Value>> =
+            documents.into_iter().map(|it| Some(it.content.ok()?.to_value())).collect();
         let theirs = as_kubectl_reads(&kubectl, &stream);
         let is_accepted = run(&["lint", "-"], &stream).status.success();
         if ours != theirs || is_accepted != theirs.is_some() {
@@ -110,12 +111,18 @@ fn convert_joins_files_of_any_style_into_one_stream() {
         args.push(format!("--filename={}", file.display()));
     }
     let output = run(&args.iter().map(String::as_str).collect::<Vec<_>>(), "");
-    assert_eq!(as_kubectl_reads(&kubectl, &text(&output.stdout)).map(|it| it.len()), Some(4), "{}", printed(&output));
+    assert_eq!(
+        as_kubectl_reads(&kubectl, &text(&output.stdout)).map(|it| it.len()),
+        Some(4),
+        "{}",
+        printed(&output)
+    );
 }
 
 #[test]
 fn lint_judges_our_objects_by_the_values_that_kubectl_sends() {
-    let annotated = |value: &str| BUCKET.replace("{name: photos", &format!("{{annotations: {value}, name: photos"));
+    let annotated =
+        |value: &str| BUCKET.replace("{name: photos", &format!("{{annotations: {value}, name: photos"));
     for (manifest, code, words) in [
         (format!("{CLUSTER}spec: {{replicas: 3.0}}\n"), 0, "0 errors"),
         (annotated("{ticket: 0089}"), 1, "ticket is a number"),
@@ -126,7 +133,11 @@ fn lint_judges_our_objects_by_the_values_that_kubectl_sends() {
         (format!("{BUCKET}---\n{CONFIG_MAP}data: {{a: b, a: c}}\n"), 0, "0 errors"),
     ] {
         let output = run(&["lint", "-"], &manifest);
-        assert!(output.status.code() == Some(code) && printed(&output).contains(words), "{manifest}{}", printed(&output));
+        assert!(
+            output.status.code() == Some(code) && printed(&output).contains(words),
+            "{manifest}{}",
+            printed(&output)
+        );
     }
 }
 
@@ -141,7 +152,10 @@ fn a_directory_may_hold_any_other_file_but_no_broken_manifest_of_ours() {
     assert_eq!(template.status.code(), Some(3), "nothing was checked: {}", printed(&template));
     for (name, content) in [
         ("bucket.yaml", BUCKET.as_bytes()),
-        ("mkdocs.yml", b"emoji: !!python/name:material.extensions.emoji.twemoji\nnav: [GarageBucket: a.md]\n"),
+        (
+            "mkdocs.yml",
+            b"emoji: !!python/name:material.extensions.emoji.twemoji\nnav: [GarageBucket: a.md]\n",
+        ),
         (".gitlab-ci.yml", b"a:\n  script: !reference [.setup, script]\nb: *included\n"),
         ("devcontainer.json", b"// See the manual.\n{\n  \"image\": \"a\", /* b */\n}\n"),
         ("latin-1.yaml", b"title: Gr\xf6\xdfe\n"),
@@ -150,7 +164,11 @@ fn a_directory_may_hold_any_other_file_but_no_broken_manifest_of_ours() {
     ] {
         let output = lint(name, content);
         assert_eq!(output.status.code(), Some(0), "{name}: {}", printed(&output));
-        assert!(printed(&output).contains("1 object of") && printed(&output).contains("1 warning"), "{}", printed(&output));
+        assert!(
+            printed(&output).contains("1 object of") && printed(&output).contains("1 warning"),
+            "{}",
+            printed(&output)
+        );
     }
     let utf16: Vec<u8> = BUCKET.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (content, code) in [
@@ -161,7 +179,11 @@ fn a_directory_may_hold_any_other_file_but_no_broken_manifest_of_ours() {
         ([BUCKET.as_bytes(), b"# Gr\xf6\xdfe\n"].concat(), 2),
     ] {
         let output = lint("broken.yaml", &content);
-        assert!(output.status.code() == Some(code) && printed(&output).contains("broken.yaml"), "{}", printed(&output));
+        assert!(
+            output.status.code() == Some(code) && printed(&output).contains("broken.yaml"),
+            "{}",
+            printed(&output)
+        );
     }
 }
 
@@ -171,7 +193,9 @@ fn with_little_memory(stream: &str) -> [Output; 2] {
     std::fs::write(&file, stream).unwrap();
     [&["lint", "-"][..], &CONVERT].map(|args| {
         let mut command = Command::new("sh");
-        command.args(["-c", "ulimit -v 1000000 && exec \"$@\"", "sh"]).arg(beside_the_program("garage-holdfast"));
+        command
+            .args(["-c", "ulimit -v 1000000 && exec \"$@\"", "sh"])
+            .arg(beside_the_program("garage-holdfast"));
         command.args(args).stdin(file.reopen().unwrap()).output().unwrap()
     })
 }

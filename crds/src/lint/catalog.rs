@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::buckets::{
-    BucketTarget, Catalog, GarageBucket, GarageKey, GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom,
-    GrantTo, Grants, Name, Needs, Object, Referrer, set,
+    BucketTarget, Catalog, GarageBucket, GarageKey, GarageReferenceGrant, GarageReferenceGrantSpec,
+    GrantFrom, GrantTo, Grants, Name, Needs, Object, Referrer, set,
 };
 
 /// The namespace of a grant that may be applied to any namespace.
@@ -36,13 +36,20 @@ fn parts(spec: &GarageReferenceGrantSpec) -> Vec<(&str, GarageReferenceGrantSpec
     let part = |from: &[GrantFrom], to| GarageReferenceGrantSpec { from: from.to_vec(), to };
     if spec.from.len() > FEW || spec.to.is_empty() {
         // Each part repeats `to`, so a longer `to` gets fewer parts.
-        return spec.from.chunks(spec.to.len().max(1)).map(|from| ("", part(from, spec.to.clone()))).collect();
+        return spec
+            .from
+            .chunks(spec.to.len().max(1))
+            .map(|from| ("", part(from, spec.to.clone())))
+            .collect();
     }
     let mut all = Vec::new();
     for entry in &spec.to {
         let plain = GrantTo { bucket_ids: Vec::new(), ..entry.clone() };
         for id in &entry.bucket_ids {
-            all.push((id.as_str(), part(&spec.from, vec![GrantTo { bucket_ids: vec![id.clone()], ..plain.clone() }])));
+            all.push((
+                id.as_str(),
+                part(&spec.from, vec![GrantTo { bucket_ids: vec![id.clone()], ..plain.clone() }]),
+            ));
         }
         all.push((set(entry.name.as_ref()).unwrap_or_default(), part(&spec.from, vec![plain])));
     }
@@ -74,9 +81,11 @@ impl Index {
 /// The aliases and IDs that an object names in its cluster, and the objects that it names.
 fn named(object: &Object) -> (Vec<(Name, String)>, Vec<Name>) {
     let (cluster, names, references): (_, Vec<&str>, _) = match object {
-        Object::Bucket(bucket) => {
-            (bucket.cluster(), bucket.pinned_id().into_iter().chain(bucket.id()).collect(), bucket.references())
-        }
+        Object::Bucket(bucket) => (
+            bucket.cluster(),
+            bucket.pinned_id().into_iter().chain(bucket.id()).collect(),
+            bucket.references(),
+        ),
         Object::Key(key) => {
             let buckets = key.spec.bucket_permissions.iter().filter_map(|entry| match entry.target(key)? {
                 BucketTarget::Id(name) | BucketTarget::Alias(name) => Some(name),
@@ -167,11 +176,16 @@ mod tests {
             let from = |name: &str| json!({"kind": "GarageKey", "namespace": name});
             let mut all = vec![grant("all", names.iter().map(|name| from(name)).collect(), json!([]))];
             for name in &names {
-                let selected = json!({"kind": "GarageKey", "namespaceSelector": {"matchLabels": {"team": name}}});
+                let selected =
+                    json!({"kind": "GarageKey", "namespaceSelector": {"matchLabels": {"team": name}}});
                 let by_alias = json!({"bucketPermissions": [{"globalAlias": name, "read": true}]});
                 all.extend([
                     grant(name, json!([from(name), selected]), json!([{"kind": "GarageCluster"}])),
-                    grant(&format!("{name}-bucket"), json!([from("app-0")]), json!([{"kind": "GarageBucket", "name": name}])),
+                    grant(
+                        &format!("{name}-bucket"),
+                        json!([from("app-0")]),
+                        json!([{"kind": "GarageBucket", "name": name}]),
+                    ),
                     object("GarageBucket", ("objects", name), json!({}), &Value::Null),
                     object("GarageKey", (name, "key"), by_alias, &Value::Null),
                 ]);
@@ -192,7 +206,13 @@ mod tests {
             if is_named { json!({"kind": kind, "namespace": namespace}) } else { selector }
         });
         let kind = select(&["GarageCluster", "GarageBucket", "GarageKey"][..]);
-        let to = (kind, prop::option::of(name()), prop::option::weighted(0.2, Just("Cluster")), name(), any::<bool>());
+        let to = (
+            kind,
+            prop::option::of(name()),
+            prop::option::weighted(0.2, Just("Cluster")),
+            name(),
+            any::<bool>(),
+        );
         let to = to.prop_map(|(kind, name, scope, id, over)| {
             json!({"kind": kind, "name": name, "bucketScope": scope, "bucketIds": [id], "handOver": over})
         });
@@ -203,7 +223,10 @@ mod tests {
             1 => ("GarageKey", json!({"importKey": {"accessKeyId": name}})),
             2 => ("GarageKey", json!({"bucketPermissions": [{"globalAlias": name}]})),
             3 => ("GarageKey", json!({"bucketPermissions": [{"bucketId": name}]})),
-            _ => ("GarageKey", json!({"bucketPermissions": [{"bucketRef": {"name": name, "namespace": namespace}}]})),
+            _ => (
+                "GarageKey",
+                json!({"bucketPermissions": [{"bucketRef": {"name": name, "namespace": namespace}}]}),
+            ),
         });
         (prop_oneof![grant, other], (namespace(), name()), prop::option::of(name())).prop_map(
             |((kind, spec), name, id)| object(kind, name, spec, &json!({"bucketId": id, "accessKeyId": id})),

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::catalog::{Index, UNPLACED, narrow};
-use super::stored::Stored;
-use super::{Live, Subject};
 use super::kustomize::{self, Role};
 use super::report::Level;
+use super::stored::Stored;
 use super::subject::{Parsed, contains_placeholder, is_known};
+use super::{Live, Subject};
 use crate::buckets::{
-    BucketScope, Catalog, FromKind, GarageReferenceGrantSpec, GrantFrom, GrantTo, Name,
-    Needs, Object, Problem, Rule, ToKind,
+    BucketScope, Catalog, FromKind, GarageReferenceGrantSpec, GrantFrom, GrantTo, Name, Needs, Object,
+    Problem, Rule, ToKind,
 };
 use crate::ids::Quoted;
 use crate::names::GROUP;
@@ -86,7 +86,9 @@ impl Grants {
         }
         let has_open_value =
             subject.object.get(&["spec"]).is_some_and(|spec| contains_placeholder(&spec.to_value()));
-        let specs = written.filter(|_| !has_open_value).map_or_else(|| vec![everything()], |grant| widened(&grant.spec));
+        let specs = written
+            .filter(|_| !has_open_value)
+            .map_or_else(|| vec![everything()], |grant| widened(&grant.spec));
         let namespace = if is_known(namespace) {
             self.namespaces.insert(namespace.to_owned());
             namespace
@@ -156,7 +158,13 @@ impl Grants {
     }
 
     /// What admission would read now for this change, if the cluster shows it.
-    pub(super) fn stored(&mut self, live: &dyn Live, object: &Object, old: Option<&Object>, needs: &Needs) -> Option<Catalog> {
+    pub(super) fn stored(
+        &mut self,
+        live: &dyn Live,
+        object: &Object,
+        old: Option<&Object>,
+        needs: &Needs,
+    ) -> Option<Catalog> {
         let is_replaced =
             |name: &Name| self.names.contains(name) || self.names.contains(&Name::new(UNPLACED, &name.name));
         let versions: Vec<&Object> = old.into_iter().chain([object]).collect();
@@ -185,8 +193,10 @@ fn selecting(kind: FromKind, match_labels: Option<BTreeMap<String, String>>) -> 
 /// Grants in which the selectors match every namespace, and the named namespaces also match one that is set later.
 fn widened(spec: &GarageReferenceGrantSpec) -> Vec<GarageReferenceGrantSpec> {
     let named = spec.from.iter().filter(|entry| entry.namespace_selector.is_none()).cloned().collect();
-    let wide: BTreeSet<_> = spec.from.iter().map(|entry| (entry.kind, entry.namespace_selector.is_none())).collect();
-    let wide = wide.into_iter().map(|(kind, is_named)| selecting(kind, is_named.then(any_namespace))).collect();
+    let wide: BTreeSet<_> =
+        spec.from.iter().map(|entry| (entry.kind, entry.namespace_selector.is_none())).collect();
+    let wide =
+        wide.into_iter().map(|(kind, is_named)| selecting(kind, is_named.then(any_namespace))).collect();
     // The second one names no tenant, so the index keeps it once for all tenants.
     [named, wide].map(|from| GarageReferenceGrantSpec { from, to: spec.to.clone() }).into()
 }

@@ -295,7 +295,8 @@ fn with_a_cluster_the_grants_of_the_input_replace_the_stored_ones() {
     expect(&against(&narrow, true, ""), &["blocker B4"], "bucketScope");
     expect(&against(&narrow, true, &wide), &[], "");
     expect(&against("", false, &wide), &[], "");
-    let selecting = wide.replace(APPS, TEAM) + "---\n{kind: Namespace, metadata: {name: apps, labels: {team: a}}}";
+    let selecting =
+        wide.replace(APPS, TEAM) + "---\n{kind: Namespace, metadata: {name: apps, labels: {team: a}}}";
     expect(&against(&selecting, false, ""), &[], "");
     expect(&against(&selecting.replace("name: apps", "name: web"), false, ""), &["blocker B3"], "");
     expect(&against("", false, ""), &["blocker B3"], "name: site}]\n");

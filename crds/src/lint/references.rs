@@ -33,7 +33,9 @@ impl<'s> Declared<'s> {
     }
 
     fn contains(&self, wanted: &Name) -> bool {
-        self.names.get(wanted.name.as_str()).is_some_and(|all| all.maybe_in(&wanted.namespace).next().is_some())
+        self.names
+            .get(wanted.name.as_str())
+            .is_some_and(|all| all.maybe_in(&wanted.namespace).next().is_some())
     }
 
     fn advice(&self, wanted: &Name) -> String {

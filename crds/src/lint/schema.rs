@@ -276,7 +276,10 @@ mod tests {
             each(spec, &mut |schema| {
                 for rule in schema.x_kubernetes_validations.iter().flatten() {
                     rules += 1;
-                    let nothing = Node { at: Position { line: 1, column: 1 }, data: Data::Map(indexmap::IndexMap::new()) };
+                    let nothing = Node {
+                        at: Position { line: 1, column: 1 },
+                        data: Data::Map(indexmap::IndexMap::new()),
+                    };
                     assert!(cel::evaluate(&rule.rule, &nothing).is_some(), "{}", rule.rule);
                 }
             });

@@ -141,8 +141,7 @@ pub(super) fn check(subjects: &mut [Subject<'_>]) {
             }
             Parsed::Access(Object::Bucket(bucket)) => {
                 let has_rules = bucket.spec.lifecycle.as_ref().is_some_and(|it| !it.rules.is_empty());
-                let version =
-                    site(&bucket.cluster()).and_then(|site| site.members?.version);
+                let version = site(&bucket.cluster()).and_then(|site| site.members?.version);
                 if let Some(version) = version.filter(|version| has_rules && !version.is_from(2, 3)) {
                     let message = format!(
                         "lifecycle rules need Garage 2.3.0 or newer, but GarageCluster {} runs {version}; raise its spec.image",

@@ -25,8 +25,14 @@ pub(super) struct Stored {
 
 impl Stored {
     /// Reads what an object needs, and returns whether all of that is known.
-    pub(super) fn load(&mut self, live: &dyn Live, needs: &Needs, is_replaced: &dyn Fn(&Name) -> bool) -> bool {
-        let list = |this: &mut Self, kind, namespace: Option<&str>| this.list(live, kind, namespace, is_replaced);
+    pub(super) fn load(
+        &mut self,
+        live: &dyn Live,
+        needs: &Needs,
+        is_replaced: &dyn Fn(&Name) -> bool,
+    ) -> bool {
+        let list =
+            |this: &mut Self, kind, namespace: Option<&str>| this.list(live, kind, namespace, is_replaced);
         // The user may be allowed to read the grants of only some namespaces.
         let has_grants = list(self, GRANT, None)
             || !needs.buckets && !needs.keys && needs.grants.iter().all(|it| list(self, GRANT, Some(it)));

@@ -250,7 +250,13 @@ impl<'s> Subject<'s> {
 
     pub(super) fn unchecked(&mut self, at: Position, rules: &str, message: impl Into<String>) {
         let (file, object) = (self.source.name.clone(), self.title());
-        self.found.unchecked.push(Unchecked { file, at, rules: rules.to_owned(), object, message: message.into() });
+        self.found.unchecked.push(Unchecked {
+            file,
+            at,
+            rules: rules.to_owned(),
+            object,
+            message: message.into(),
+        });
     }
 
     /// The position of an annotation's key, or of the object if the annotation is absent.
@@ -288,7 +294,11 @@ impl<'s, T> ByNamespace<'s, T> {
     /// The values whose namespace can turn out to be this one.
     pub(super) fn maybe_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a T> {
         let all: &'a BTreeMap<Option<&'a str>, Vec<T>> = &self.0;
-        let named = if is_known(namespace) { all.range(Some(namespace)..=Some(namespace)) } else { all.range(Some("")..) };
+        let named = if is_known(namespace) {
+            all.range(Some(namespace)..=Some(namespace))
+        } else {
+            all.range(Some("")..)
+        };
         all.get(&None).into_iter().chain(named.map(|(_, values)| values)).flatten()
     }
 }

@@ -1,12 +1,12 @@
 //! Writes a converted YAML document in the style of its source. A field that only moved keeps its lines, comments, quotes
 //! and placeholders.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use crate::text::manifest::{Node, comments, has_placeholder, read, to_yaml};
+use crate::text::manifest::{Node, Position, comments, has_placeholder, read, to_yaml};
 
 /// The mappings whose fields conversion moves or changes one by one. Everything below them stays whole.
 const SPLIT: [&[&str]; 6] =
@@ -17,7 +17,9 @@ const TIERS: Range<usize> = 3..6;
 
 /// The text of `after`, and how many comments of the old text are not in it.
 pub(super) fn rewrite(text: &str, after: &Value) -> (String, usize) {
-    let Some(Ok(node)) = read(text).1.pop().map(|document| document.content) else { return (to_yaml(after), 0) };
+    let Some(Ok(node)) = read(text).1.pop().map(|document| document.content) else {
+        return (to_yaml(after), 0);
+    };
     let source = Source::new(text, &node);
     let kept = source.write(after);
     // Guards against anchors, flow style and other unsupported syntax: the output must parse to the converted value.
@@ -28,7 +30,9 @@ pub(super) fn rewrite(text: &str, after: &Value) -> (String, usize) {
     };
     let written = Some(kept).filter(|text| is_right(text)).unwrap_or_else(|| {
         let plain = to_yaml(after);
-        Some(source.with_placeholders(&plain)).filter(|text| *text != plain && is_right(text)).unwrap_or(plain)
+        Some(source.with_placeholders(&plain))
+            .filter(|text| *text != plain && is_right(text))
+            .unwrap_or(plain)
     });
     let lost = comments(text).saturating_sub(comments(&written));
     (written, lost)
@@ -59,7 +63,13 @@ impl<'s> Source<'s> {
     fn new(text: &'s str, root: &'s Node) -> Self {
         let lines: Vec<&str> = text.lines().collect();
         let mut source = Self { fields: HashMap::new(), tails: Vec::new(), bare: HashMap::new(), lines };
-        source.find_bare(root);
+        let dollars = (1..).zip(text.lines()).flat_map(|(line, text)| {
+            (1..)
+                .zip(text.chars())
+                .filter(|(_, it)| *it == '$')
+                .map(move |(column, _)| Position { line, column })
+        });
+        source.find_bare(root, &dollars.collect());
         source.split(0, root, 0..source.lines.len());
         source
     }
@@ -69,17 +79,18 @@ impl<'s> Source<'s> {
         line.chars().nth(node.at.column - 1) == Some(first)
     }
 
-    fn find_bare(&mut self, node: &'s Node) {
+    /// `dollars` are the positions of all `$`. A quoted value begins with its quote instead.
+    fn find_bare(&mut self, node: &'s Node, dollars: &HashSet<Position>) {
         if let Some(text) = node.as_str()
             && has_placeholder(text)
-            && self.starts_with(node, '$')
+            && dollars.contains(&node.at)
         {
             self.bare.insert(json!(text).to_string(), text);
         }
         node.elements()
             .iter()
             .chain(node.members().iter().map(|(_, value)| value))
-            .for_each(|n| self.find_bare(n));
+            .for_each(|n| self.find_bare(n, dollars));
     }
 
     /// Finds the lines of each field, if the mapping is in block style.

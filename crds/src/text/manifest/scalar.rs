@@ -29,7 +29,9 @@ pub(super) fn resolve(text: String, is_plain: bool, tag: Option<&str>) -> Result
 }
 
 fn number(text: &str) -> Option<Number> {
-    if !text.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.')) || text.starts_with("._") {
+    if !text.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.'))
+        || text.starts_with("._")
+    {
         return None;
     }
     let text = text.replace('_', "").to_ascii_lowercase();

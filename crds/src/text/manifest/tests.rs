@@ -41,8 +41,9 @@ fn places_are_lines_and_columns_of_the_file() {
 
 #[test]
 fn a_broken_document_does_not_hide_the_others() {
-    let (_, documents) =
-        read("a: 1\n---\nb: [1\n---\nc: 3\n---\nkind: GarageKey\nkind: GarageKey\n---\ne: *none\n---\nf: &x 1\ng: *x\n");
+    let (_, documents) = read(
+        "a: 1\n---\nb: [1\n---\nc: 3\n---\nkind: GarageKey\nkind: GarageKey\n---\ne: *none\n---\nf: &x 1\ng: *x\n",
+    );
     let kinds: Vec<bool> = documents.iter().map(|d| d.content.is_ok()).collect();
     assert_eq!(kinds, [true, false, true, false, false, true]);
     assert_eq!(
@@ -61,8 +62,7 @@ fn a_space_that_is_none_is_named() {
 
 #[test]
 fn aliases_and_depth_are_bounded() {
-    let lines =
-        (1..12).map(|i| format!("a{i}: &a{i} [{}]\n", vec![format!("*a{}", i - 1); 10].join(", ")));
+    let lines = (1..12).map(|i| format!("a{i}: &a{i} [{}]\n", vec![format!("*a{}", i - 1); 10].join(", ")));
     let bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned() + &lines.collect::<String>();
     assert!(read(&bomb).1[0].content.is_err());
     assert!(read(&"[".repeat(100_000)).1[0].content.is_err());

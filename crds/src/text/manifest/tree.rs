@@ -73,14 +73,24 @@ impl Builder {
         Some(Document { text, content, ambiguity: builder.ambiguity.filter(is_ours) })
     }
 
-    pub(super) fn scalar(&mut self, at: Position, value: Value, anchor: Option<String>) -> Result<(), SyntaxError> {
+    pub(super) fn scalar(
+        &mut self,
+        at: Position,
+        value: Value,
+        anchor: Option<String>,
+    ) -> Result<(), SyntaxError> {
         let node = Node { at, data: Data::Scalar(value) };
         self.count(at, measure(&node).0, 0)?;
         self.add(node, anchor)
     }
 
     /// Begins a list or mapping.
-    pub(super) fn open(&mut self, at: Position, data: Data, anchor: Option<String>) -> Result<(), SyntaxError> {
+    pub(super) fn open(
+        &mut self,
+        at: Position,
+        data: Data,
+        anchor: Option<String>,
+    ) -> Result<(), SyntaxError> {
         self.count(at, NODE_BYTES, 0)?;
         self.check_depth(at, 1)?;
         self.open.push(Open { node: Node { at, data }, anchor, key: None, merged: HashSet::new() });
@@ -99,7 +109,8 @@ impl Builder {
 
     pub(super) fn alias(&mut self, at: Position, anchor: &str) -> Result<(), SyntaxError> {
         // The name is not shown, because it may be the rest of a password that begins with an asterisk.
-        let unknown = || at.error("no anchor before this alias has its name; if it is text, put it in quotes");
+        let unknown =
+            || at.error("no anchor before this alias has its name; if it is text, put it in quotes");
         let (size, depth) = measure(self.anchors.get(anchor).ok_or_else(unknown)?);
         self.count(at, NODE_BYTES, size)?;
         self.check_depth(at, depth)?;
@@ -121,7 +132,8 @@ impl Builder {
         self.copied += copied;
         if self.copied > (MAX_EXPANSION * self.written).min(MAX_BYTES) {
             let limit = format!("{MAX_EXPANSION} times the document, or {} MiB", MAX_BYTES >> 20);
-            Err(at.error(format!("the aliases expand to too much data (more than {limit}); use fewer of them")))
+            Err(at
+                .error(format!("the aliases expand to too much data (more than {limit}); use fewer of them")))
         } else if self.written + self.copied > MAX_BYTES {
             Err(too_large(at))
         } else {
@@ -131,7 +143,9 @@ impl Builder {
 
     fn check_depth(&self, at: Position, more: usize) -> Result<(), SyntaxError> {
         if self.open.len() + more > MAX_NESTING {
-            return Err(at.error(format!("lists and mappings are nested more than {MAX_NESTING} levels deep")));
+            return Err(
+                at.error(format!("lists and mappings are nested more than {MAX_NESTING} levels deep"))
+            );
         }
         Ok(())
     }
