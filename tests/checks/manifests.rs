@@ -154,7 +154,7 @@ fn a_directory_may_hold_any_other_file_but_no_broken_manifest_of_ours() {
         ("bucket.yaml", BUCKET.as_bytes()),
         (
             "mkdocs.yml",
-            b"emoji: !!python/name:material.extensions.emoji.twemoji\nnav: [GarageBucket: a.md]\n",
+            b"emoji: !!python/name:material.extensions.emoji.twemoji\nnav: [GarageBucket: page]\n",
         ),
         (".gitlab-ci.yml", b"a:\n  script: !reference [.setup, script]\nb: *included\n"),
         ("devcontainer.json", b"// See the manual.\n{\n  \"image\": \"a\", /* b */\n}\n"),

@@ -458,6 +458,12 @@ fn a_directory_may_contain_other_files() {
     let all = [("site.yaml", &*site("")), ("values.yaml", "replicas: 3\n"), ("empty.yaml", "")];
     expect(&files(&all, Origin::InDirectory, &Offline), &[], "");
     expect(&files(&all[1..], Origin::InDirectory, &Offline), &["blocker no manifest"], "");
+    let pasted = bucket("objects/data", "").replace(": ", ":\u{a0}");
+    expect(
+        &files(&[all[0], ("b.yaml", &pasted)], Origin::InDirectory, &Offline),
+        &["error syntax"],
+        "one string",
+    );
 }
 
 #[test]

@@ -111,6 +111,13 @@ impl<'s> File<'s> {
                 file.add(at, Level::Warning, "merge", message);
             }
             let content = match document.content {
+                // Without a real space after its colons, a whole manifest is one valid string.
+                Ok(root) if root.as_str().is_some_and(declares_our_kind) => {
+                    let message =
+                        "the document is one string; put a normal space after each colon".to_owned();
+                    errors.push(SyntaxError { at: root.at, message });
+                    Content::Unreadable
+                }
                 Ok(root) => {
                     patches.add_kustomization(source, &root);
                     file.objects

@@ -1,6 +1,6 @@
 //! Parses one YAML document with libyaml. kubectl's parser is another port of it, so both accept nearly the same text.
 
-use std::io::{BufRead, BufReader, Read as _};
+use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use libyaml_safer::{Event, EventData, MappingStyle, Mark, Parser, ScalarStyle, SequenceStyle};
@@ -9,11 +9,14 @@ use super::tree::Builder;
 use super::{Data, Position, SyntaxError, scalar};
 use crate::text::encoding::false_space;
 
-fn events(text: &str) -> Parser<impl BufRead> {
-    // kubectl ends the last line, which matters to a block scalar.
-    let end: &[u8] = if text.ends_with('\n') { b"" } else { b"\n" };
+/// kubectl ends the last line, which matters to a block scalar.
+fn ended(text: &str) -> Cow<'_, str> {
+    if text.ends_with('\n') { text.into() } else { format!("{text}\n").into() }
+}
+
+fn events(ended: &str) -> Parser<&[u8]> {
     let mut parser = Parser::new();
-    parser.set_input(BufReader::new(text.as_bytes().chain(end)));
+    parser.set_input(ended.as_bytes());
     parser
 }
 
@@ -41,7 +44,7 @@ fn build(text: &str, start: Position, builder: &mut Builder) -> Result<(), Synta
     // The number of open lists and mappings in flow style.
     let mut flow = 0_usize;
     let mut has_ended = false;
-    for event in events(text) {
+    for event in events(&ended(text)) {
         let Event { data, start_mark, end_mark, .. } = event.map_err(|error| explain(&error, text, start))?;
         let at = position(start, start_mark);
         match data {
@@ -114,7 +117,7 @@ fn explain(error: &libyaml_safer::Error, text: &str, start: Position) -> SyntaxE
 pub(crate) fn comments(text: &str) -> usize {
     let count = |part: &str| part.lines().filter(|line| line.contains('#')).count();
     let (mut all, mut from) = (0, Mark::default());
-    for Event { data, start_mark, end_mark, .. } in events(text).map_while(Result::ok) {
+    for Event { data, start_mark, end_mark, .. } in events(&ended(text)).map_while(Result::ok) {
         match data {
             EventData::Scalar { style, .. } => {
                 all += count(between(text, from, start_mark));
