@@ -222,7 +222,7 @@ fn a_document_past_a_limit_gets_one_error_that_names_it() {
 #[ignore = "ci: the unoptimized program reads a million values twice"]
 fn a_long_stream_and_a_large_mapping_are_read() {
     let mut stream = format!("{CONFIG_MAP}a: [{}]\n---\n", "1,".repeat(500)).repeat(2000);
-    stream += &format!("{CONFIG_MAP}data:\n");
+    let _ = writeln!(stream, "{CONFIG_MAP}data:");
     for key in 0..100_000 {
         let _ = writeln!(stream, "  key-{key}: a");
     }
