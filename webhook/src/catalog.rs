@@ -86,22 +86,16 @@ impl Lists {
     }
 }
 
-/// Reads what `needs` names. `watched` limits the namespaces that are searched; empty means all.
-pub async fn read_catalog(client: &Client, watched: &[String], needs: &Needs) -> kube::Result<Catalog> {
-    read_with(client, watched, needs, None).await
-}
-
-/// The same. With `kept`, it keeps long lists there, and uses those if the flag says so.
+/// Reads what `needs` names, in the `watched` namespaces or else in all. It keeps long lists in `lists`, and uses those if it `may_reuse` them.
 pub(crate) async fn read_with(
     client: &Client,
     watched: &[String],
     needs: &Needs,
-    kept: Option<(&Lists, bool)>,
+    (lists, may_reuse): (&Lists, bool),
 ) -> kube::Result<Catalog> {
     let everywhere: Vec<Option<&str>> =
         if watched.is_empty() { vec![None] } else { watched.iter().map(|one| Some(one.as_str())).collect() };
-    let unkept = Lists::default();
-    let (lists, may_reuse) = kept.unwrap_or((&unkept, false));
+
     let mut catalog = Catalog::default();
     if needs.buckets {
         catalog.buckets = lists.buckets.read(client, &everywhere, may_reuse).await?;
@@ -109,11 +103,7 @@ pub(crate) async fn read_with(
     if needs.keys {
         catalog.keys = lists.keys.read(client, &everywhere, may_reuse).await?;
     }
-    let named: Vec<Option<&str>> = needs.grants.iter().map(|one| Some(one.as_str())).collect();
-    // Only a list of all namespaces can serve the next request.
-    let is_whole = kept.is_some() || needs.buckets || needs.keys;
-    catalog.grants =
-        lists.grants.read(client, if is_whole { &everywhere } else { &named }, may_reuse).await?;
+    catalog.grants = lists.grants.read(client, &everywhere, may_reuse).await?;
     if catalog.grants.have_selectors() {
         let named = ListParams::default().fields(&format!("metadata.name={}", needs.namespace));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Namespace"));

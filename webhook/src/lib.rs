@@ -59,7 +59,6 @@ mod spans;
 mod uid;
 mod warn;
 
-pub use catalog::read_catalog;
 pub use cert::CertSlot;
 pub use config::Config;
 pub use limits::{Place, Places};

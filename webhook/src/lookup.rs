@@ -193,11 +193,8 @@ impl KubeLookups {
             (self.client.clone(), self.namespaces.clone(), needs.clone(), self.lists.clone());
         // A list that is too long for this request goes on for a while, so that the next request finds it.
         let read = async move {
-            tokio::time::timeout(
-                LONGEST_LIST,
-                read_with(&client, &namespaces, &needs, Some((&lists, may_reuse))),
-            )
-            .await
+            tokio::time::timeout(LONGEST_LIST, read_with(&client, &namespaces, &needs, (&lists, may_reuse)))
+                .await
         };
         match tokio::time::timeout(self.deadline, self.runtime.spawn(read)).await {
             Ok(Ok(Ok(Ok(catalog)))) => Fact::Known(catalog),

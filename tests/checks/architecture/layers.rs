@@ -17,6 +17,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "backend",
             "site_plan",
             "site_objects::load",
+            "site_objects::node_interest",
         ],
     ),
     (

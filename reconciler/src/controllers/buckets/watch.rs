@@ -63,7 +63,9 @@ fn take_namespace(shared: &Shared, name: &Name, stored: Option<PartialObjectMeta
     let grants = directory.set_namespace(&name.name, labels);
     if !grants.is_empty() && shared.queues[0].is_open() {
         triggers::access_changed(shared, [name.name.clone()]);
-        grants.iter().for_each(|grant| shared.enqueue(Kind::Grant, grant));
+        for grant in &grants {
+            shared.enqueue(Kind::Grant, grant);
+        }
     }
 }
 
