@@ -156,8 +156,8 @@ pub(super) async fn the_only_member_leaves_its_one_claim_after_the_move(bed: Arc
 }
 
 pub(super) async fn a_claim_with_both_directories_is_replaced_as_a_whole(bed: Arc<Bed>) -> TestResult {
-    let (bed, nodes) = (&bed, &*kubelets().await?);
     const NAMESPACE: &str = "three-claims";
+    let (bed, nodes) = (&bed, &*kubelets().await?);
     bed.kubectl(&["create", "namespace", NAMESPACE]).await?;
     let mut admin = add_volumes(bed, nodes, NAMESPACE, "first").await?;
     add_volumes(bed, nodes, NAMESPACE, "second").await?;

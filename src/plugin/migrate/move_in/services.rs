@@ -97,9 +97,9 @@ pub(crate) fn adjust(workload: &Workload<'_>, config: &Config, kubectl: &str) ->
             let is_renamed = port["targetPort"].is_string()
                 && port["targetPort"].as_str() != own_name(workload, config, port);
             if let Some(number) = target(workload, port).filter(|_| is_renamed) {
-                let path = format!("/spec/ports/{index}/targetPort");
-                patch.push(json!({"op": "test", "path": path, "value": port["targetPort"]}));
-                patch.push(json!({"op": "replace", "path": path, "value": number}));
+                let field = format!("/spec/ports/{index}/targetPort");
+                patch.push(json!({"op": "test", "path": field, "value": port["targetPort"]}));
+                patch.push(json!({"op": "replace", "path": field, "value": number}));
             }
         }
         (!patch.is_empty()).then(|| {

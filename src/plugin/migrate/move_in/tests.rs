@@ -429,7 +429,7 @@ fn buckets_and_keys_get_valid_manifests_whatever_their_names_are() {
 }
 
 /// A Service for the old Pods with this port.
-fn service(facts: &mut Facts, name: &str, port: Value) {
+fn service(facts: &mut Facts, name: &str, port: &Value) {
     let selector = facts.get("Service", "garage").unwrap()["spec"]["selector"].clone();
     facts.objects.push(object("Service", name, json!({"spec": {"selector": selector, "ports": [port]}})));
 }
@@ -446,7 +446,7 @@ fn a_named_target_port_gets_its_number_before_any_pod_is_stopped(
     let mut facts = applied();
     spec(&mut facts)["template"]["spec"]["containers"][0]["ports"] =
         json!([{"name": port, "containerPort": number}]);
-    service(&mut facts, "public", json!({"port": 80, "targetPort": port}));
+    service(&mut facts, "public", &json!({"port": 80, "targetPort": port}));
     edit(&mut facts, "Service", "garage", &json!({"spec": {"ports": [{"port": 3900, "targetPort": port}]}}));
     let (verdict, text) = run(&facts, Direction::Here);
     assert!(verdict == Verdict::Ready && text.contains("Stop Pod") == patched.is_none(), "{text}");
@@ -483,7 +483,7 @@ fn the_headless_service_is_not_handed_over() {
     let mut facts = applied();
     (0..3).for_each(|ordinal| move_member(&mut facts, ordinal));
     answers(&mut facts, add_tags);
-    service(&mut facts, "garage-headless", json!({"port": 3900, "targetPort": 3900}));
+    service(&mut facts, "garage-headless", &json!({"port": 3900, "targetPort": 3900}));
     edit(&mut facts, "Service", "garage-headless", &json!({"spec": {"clusterIP": "None"}}));
     let route = json!({"spec": {"defaultBackend": {"service": {"name": "garage-headless"}}}});
     facts.objects.push(object("Ingress", "s3", route));
