@@ -9,7 +9,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
-use k8s_openapi::api::core::v1::{Node, PersistentVolume};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
@@ -171,6 +171,11 @@ impl Api {
             .call(VOLUMES, "", kube::Api::all(self.client.clone()).list(&ListParams::default()))
             .await?
             .items)
+    }
+
+    /// All Pods of the namespace.
+    pub(crate) async fn pods(&self) -> Result<Vec<Pod>, Error> {
+        Ok(self.call("pods", "", self.api().list(&ListParams::default())).await?.items)
     }
 
     /// All storage classes.

@@ -79,6 +79,9 @@ impl<'a> Trial<'a> {
         };
         begin::check_nodes(site, record, machine, target.as_ref())?;
         let preview = self.objects.preview(site, &record.swap(), volumes)?;
+        if let (None, Objects::Claims(member)) = (&record.successor, &self.objects) {
+            Box::pin(member.check_users(api, &record.new, &check::name(record))).await?;
+        }
         if let (Some(name), Objects::Claims(member)) = (&record.successor, &self.objects) {
             Box::pin(successor::claims::check_plan(api, site, record, member, name)).await?;
         } else if preview.may_get_same_disk

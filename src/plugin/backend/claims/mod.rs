@@ -90,6 +90,8 @@ impl<'a> Replacement<'a> {
     async fn plan(api: &Cluster, cluster: &str, word: &str, new: &'a Selection) -> Result<Self, Failure> {
         let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
         held.member.check(new)?;
+        Box::pin(held.member.check_users(api, new, &helper_pod::name(&held.member.workload.name_any())))
+            .await?;
         let mut steps = Vec::new();
         for claim in held.member.selected(new) {
             steps.push((claim.0.clone(), held.step(claim)?));

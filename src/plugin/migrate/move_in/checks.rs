@@ -151,9 +151,26 @@ pub(crate) fn objects(
             };
             blockers.push(format!("claim {claim} {why}"));
         }
+        blockers.extend(other_user(facts, member));
         blockers.extend(of_member(workload, config, member));
     }
     found.blockers.extend(blockers);
+}
+
+/// N153: the operator would not start the member, and the policies would keep its old Pod from returning.
+fn other_user(facts: &Facts, member: &Member<'_>) -> Option<String> {
+    let is_other = |pod: &&Value| {
+        !facts.kind.owns(&facts.name, pod)
+            && !["Succeeded", "Failed"].contains(&text(&pod["status"]["phase"]))
+    };
+    facts.all("Pod").filter(is_other).filter(|_| member.new.is_none()).find_map(|pod| {
+        let mut used = items(&pod["spec"]["volumes"]).map(|it| text(&it["persistentVolumeClaim"]["claimName"]));
+        let claim = used.find(|claim| member.claims.iter().any(|it| it == claim))?;
+        Some(format!(
+            "Pod {} uses claim {claim} too, and no member starts while another Pod does; stop that Pod, or give it a claim of its own",
+            name(pod)
+        ))
+    })
 }
 
 fn of_member(workload: &Workload<'_>, config: &Config, member: &Member<'_>) -> Option<String> {

@@ -15,7 +15,7 @@ use super::workload::Workload;
 use super::{controller, fence, manifests, services};
 use crate::migrate::checks::Findings;
 use crate::migrate::installation::{GitOps, Installation};
-use crate::migrate::inventory::{annotation, condition, name, text};
+use crate::migrate::inventory::{annotation, condition, items, name, text};
 use crate::migrate::steps::{Instruction, Tools, step, word, words};
 use crate::migrate::{Direction, Report, Verdict, image};
 
@@ -164,9 +164,15 @@ impl Plan<'_> {
         if !self.facts.inventory.ours.iter().any(|it| it["status"]["availableReplicas"].as_i64() > Some(0)) {
             return Some("the operator does not run, and only it starts a member; start it".to_owned());
         }
-        let unprepared =
-            self.members.iter().find(|it| self.facts.get("StatefulSet", &it.node_name()).is_none());
-        unprepared.map(|it| format!("the operator has not prepared member {} yet", it.node_name()))
+        self.members.iter().find_map(|member| {
+            let node = member.node_name();
+            let Some(set) = self.facts.get("StatefulSet", &node) else {
+                return Some(format!("the operator has not prepared member {node} yet"));
+            };
+            let mounts = || items(&set["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]);
+            let lost = member.sub_paths.iter().flatten().find(|path| mounts().all(|it| it["subPath"] != **path))?;
+            Some(format!("StatefulSet {node} does not mount the directory {lost}, which an earlier operator cannot; upgrade the operator"))
+        })
     }
 
     /// What the operator reports while its members are not ready.

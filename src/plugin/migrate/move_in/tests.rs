@@ -160,7 +160,9 @@ fn apply(mut facts: Facts) -> Facts {
     let mut all = documents(&facts);
     (facts.inventory.nodes, facts.inventory.clusters, facts.fence) =
         (all.split_off(1), all, parse(&fence::manifests(&facts).unwrap()));
-    facts.objects.extend((0..3).map(|it| object("StatefulSet", &format!("garage-node-{it}"), json!({}))));
+    let mounts = json!([{"subPath": "meta"}, {"subPath": "data"}]);
+    let set = json!({"spec": {"template": {"spec": {"containers": [{"volumeMounts": mounts}]}}}});
+    facts.objects.extend((0..3).map(|it| object("StatefulSet", &format!("garage-node-{it}"), set.clone())));
     facts.objects.push(object("Secret", "garage-own-rpc-secret", json!({"data": {"rpc-secret": SECRET}})));
     facts.objects.push(object(
         "Secret",

@@ -81,9 +81,11 @@ fn each_directory_keeps_its_place_on_the_claim(#[case] mounts: Value, #[case] ex
 #[case::ready(|_: &mut Facts| (), "scale deployment garage --replicas=0")]
 #[case::evicted_earlier(|it: &mut Facts| add_pod(it, &json!({"status": {"phase": "Failed"}})), "--replicas=0")]
 #[case::longer_name(|it: &mut Facts| {
-    add_pod(it, &json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": "garage-ui-5d9c"}]}}));
+    add_pod(it, &json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": "garage-ui-5d9c"}]}, "spec": {"volumes": null}}));
 }, "--replicas=0")]
 #[case::two_pods(|it: &mut Facts| add_pod(it, &json!({})), "has several Pods")]
+#[case::other_user(|it: &mut Facts| add_pod(it, &json!({"metadata": {"ownerReferences": null}})), "uses claim store too")]
+#[case::earlier_operator(|it: &mut Facts| edit(it, "StatefulSet", "garage-node-0", &json!({"spec": null})), "upgrade the operator")]
 #[case::two_replicas(|it: &mut Facts| spec(it)["replicas"] = 2.into(), "has several Pods")]
 #[case::rolling_update(|it: &mut Facts| spec(it)["strategy"]["type"] = "RollingUpdate".into(), "patch deployment garage")]
 #[case::rollout(|it: &mut Facts| spec(it)["template"]["spec"]["priorityClassName"] = "new".into(), "finish or revert that rollout")]

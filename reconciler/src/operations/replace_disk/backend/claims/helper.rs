@@ -135,7 +135,10 @@ fn require_unused(spec: &mut Value, mounted: &[Mounted], new: &[String]) {
         .find(|it| it.name == METADATA)
         .map(|it| path(&it.name))
         .filter(|it| !new.contains(it));
-    assign(spec, &disk::require_unused(new, metadata.as_deref()));
+    // N177: the kubelet creates a missing subdirectory as root.
+    let created = directories(mounted).filter(|it| it.sub_path.is_some()).map(|it| path(&it.name));
+    let created: Vec<String> = created.filter(|it| new.contains(it)).collect();
+    assign(spec, &disk::require_unused(new, &created, metadata.as_deref()));
 }
 
 pub(super) fn push(list: &mut Value, item: Value) {

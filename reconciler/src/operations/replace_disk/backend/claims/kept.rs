@@ -7,6 +7,7 @@ use holdfast_crds::operations::replace_disk::RETAIN;
 use holdfast_crds::reports::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason};
 use holdfast_crds::reports::status::{NodeLocalService, Time};
 use holdfast_crds::resources::spec::ConsistencyMode;
+use holdfast_crds::storage::claims::Volumes;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
 use serde::Serialize;
@@ -147,11 +148,22 @@ pub fn of_site(site: &SiteView, inventory: &Inventory) -> Vec<KeptVolume> {
                 (State::SharesStorage, Some(why))
             }
             (State::MayBeDeleted, Some(Shared::Maybe(why))) => (State::MayShareStorage, Some(why)),
+            (State::MayBeDeleted, None) if has_other_files(site, &member, &claim) => {
+                let why = format!("{member} uses only subdirectories of claim {claim}, and nothing has copied any other files");
+                (State::MayShareStorage, Some(why))
+            }
             _ => (state, None),
         };
         Some(KeptVolume { name: volume.name_any(), member, claim, replaced_at, state, shared })
     });
     kept.collect()
+}
+
+/// N177: whether a member has a `subPath` on this claim, so that its volume can have files that are not Garage's.
+fn has_other_files(site: &SiteView, member: &str, claim: &str) -> bool {
+    let node = site.members().find(|node| node.name_any() == member);
+    let volumes = node.and_then(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
+    volumes.iter().flat_map(Volumes::all).any(|it| it.sub_path.is_some() && it.claim_name(member) == claim)
 }
 
 /// Whether `replace-claims` has set volumes aside during the current hold.

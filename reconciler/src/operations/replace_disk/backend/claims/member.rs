@@ -175,6 +175,43 @@ impl Member {
         })
     }
 
+    /// N177: refuses to replace a claim of which it has only subdirectories while another Pod uses that. `helper` is a Pod of ours.
+    pub async fn check_users(&self, api: &Api, new: &Selection, helper: &str) -> Result<(), Error> {
+        if self.partly_used(new).next().is_none() {
+            return Ok(());
+        }
+        self.refuse_users(new, helper, &api.pods().await?)
+    }
+
+    fn partly_used<'a>(&'a self, new: &'a Selection) -> impl Iterator<Item = &'a str> {
+        let claims = self.selected(new).map(|(one, _)| one);
+        claims
+            .filter(|one| one.directories.iter().any(|it| it.sub_path.is_some()))
+            .map(|one| one.claim.as_str())
+    }
+
+    pub(super) fn refuse_users(&self, new: &Selection, helper: &str, pods: &[Pod]) -> Result<(), Error> {
+        let own = self.workload.name_any();
+        for pod in
+            pods.iter().filter(|it| it.labels().get(label::NODE) != Some(&own) && it.name_any() != helper)
+        {
+            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+            let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+            let mut used =
+                volumes.filter_map(|it| Some(it.persistent_volume_claim.as_ref()?.claim_name.as_str()));
+            if !matches!(phase, Some("Succeeded" | "Failed"))
+                && let Some(claim) = used.find(|claim| self.partly_used(new).any(|it| it == *claim))
+            {
+                return Err(Error::refused(format!(
+                    "Pod {} uses claim {claim} too, which a replacement of {own} would delete and create empty; move that Pod's files \
+                     to another claim first",
+                    pod.name_any()
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// These of its claims.
     pub fn selected<'a>(&'a self, new: &'a Selection) -> impl Iterator<Item = (&'a Mounted, &'a Found)> {
         self.mounted.iter().zip(&self.found).filter(|(one, _)| one.is_selected(new))

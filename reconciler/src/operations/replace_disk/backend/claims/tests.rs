@@ -260,6 +260,9 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
     };
     let released = || marked("c-1", "Released");
     assert_eq!(state(&proven(21, "True"), released()), Some(State::MayBeDeleted));
+    let mut partly = proven(21, "True");
+    partly.nodes[0].spec.storage = Some(json!({"data": {"existingClaim": "mine", "subPath": "s3"}}));
+    assert_eq!(state(&partly, released()), Some(State::MayShareStorage));
     assert_eq!(state(&proven(19, "True"), released()), Some(State::Needed));
     assert_eq!(state(&proven(21, "False"), released()), Some(State::Needed));
     let mut sole = released();
@@ -481,8 +484,30 @@ fn the_pods_that_work_on_a_claim_with_both_directories_mount_each_of_them() {
     let swap = Swap::new(&member.name, &Selection::All);
     let check = helper::check(&member.workload, &member.mounted, &swap, &helper::Nodes::Only("kn-1"), "");
     assert_eq!(mounts(&check), both);
-    assert_eq!(check.to_string().matches("/volumes/data").count(), 2, "it is mounted and checked: {check}");
+    assert_eq!(
+        check.to_string().matches("/volumes/data").count(),
+        3,
+        "it is mounted, checked and written: {check}"
+    );
     assert_eq!(mounts(&helper::for_new_data(&member.workload, &member.mounted, &[], "").unwrap()), both);
     let database = crate::operations::replace_disk::backend::disk::New::Database;
     assert_eq!(mounts(&helper::spec(&member.workload, "mine", database, "")), [json!(["/metadata", "meta"])]);
+}
+
+#[test]
+fn a_claim_with_other_files_is_not_taken_from_another_pod() {
+    let is_refused = |metadata: Value, phase: &str| {
+        let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "mine"}}]);
+        let pod = json!({"metadata": metadata, "spec": {"containers": [], "volumes": volumes}, "status": {"phase": phase}});
+        on_one_claim().refuse_users(&Selection::All, "helper", &[from_value(pod).unwrap()]).is_err()
+    };
+    assert!(is_refused(json!({"name": "gallery"}), "Running"));
+    assert!(
+        !is_refused(json!({"name": "gallery"}), "Succeeded")
+            && !is_refused(json!({"name": "helper"}), "Running")
+    );
+    assert!(!is_refused(
+        json!({"name": "own", "labels": {holdfast_crds::names::label::NODE: MEMBER}}),
+        "Running"
+    ));
 }

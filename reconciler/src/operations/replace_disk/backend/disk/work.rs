@@ -104,9 +104,10 @@ pub(crate) fn on_metadata(new: New, directory: &str) -> Task {
 }
 
 /// The task that checks that Garage has never used these directories. Only then does a `metadata` directory that stays forget
-/// the old ones.
-pub(crate) fn require_unused(directories: &[String], metadata: Option<&str>) -> Task {
-    let checks = directories.iter().cloned().map(Step::RequireUnused);
+/// the old ones. It writes a marker into those of `unproven`, which Garage's user may not be able to.
+pub(crate) fn require_unused(directories: &[String], unproven: &[String], metadata: Option<&str>) -> Task {
+    let checks =
+        directories.iter().cloned().map(Step::RequireUnused).chain(unproven.iter().cloned().map(Step::Mark));
     let changes = metadata.into_iter().flat_map(|directory| keep(New::Data, directory));
     Task::Prepare { node: String::new(), steps: checks.chain(changes).collect() }
 }
