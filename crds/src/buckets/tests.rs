@@ -420,7 +420,7 @@ fn a_check_reads_only_the_grants_that_can_include_its_namespace() {
 
     let used = catalog.grants_used_by(&**catalog.buckets.values().next().unwrap());
     assert_eq!(used.iter().map(|name| &*name.name).collect::<Vec<_>>(), ["g0", "g4", "g9"]);
-    for (name, grant) in catalog.grants.iter() {
+    for (name, grant) in &*catalog.grants {
         assert_eq!(catalog.users(grant).len(), usize::from(used.contains(name)), "{name}");
     }
 

@@ -35,19 +35,17 @@ mod usage;
 mod watch;
 
 use std::collections::{BTreeSet, HashMap};
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::FutureExt as _;
 use holdfast_crds::buckets::{GarageBucket, GarageKey, GarageReferenceGrant, Name};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ApiResource, DynamicObject};
-use kube::runtime::controller::{Action as Requeue, Config, applier};
+use kube::api::ApiResource;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tracing::Instrument as _;
 
 pub use metrics::Metrics;
 
@@ -127,7 +125,7 @@ struct Shared {
     regranted: Mutex<BTreeSet<String>>,
     /// Signals an addition to those.
     access: Notify,
-    queues: [Queue; 6],
+    queues: [Arc<Queue>; 6],
     gates: Mutex<HashMap<Name, Arc<Gate>>>,
     /// Tells an object that waits for its turn that its priority may have changed.
     waiting: Mutex<HashMap<(Kind, Name), Arc<Notify>>>,
@@ -175,7 +173,7 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
         versions: Mutex::default(),
         regranted: Mutex::default(),
         access: Notify::new(),
-        queues: Kind::ALL.map(Queue::new),
+        queues: std::array::from_fn(|_| Arc::default()),
         gates: Mutex::default(),
         waiting: Mutex::default(),
         attempts: Mutex::default(),
@@ -184,18 +182,14 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
     // A missing grant revokes permissions, so nothing is decided on a directory that is still loading.
     watch::start(&shared, &mut tasks).await;
     for kind in Kind::ALL {
-        let (store, requests) = shared.queues[kind as usize].open();
-        let reconcile = move |object: Arc<DynamicObject>, shared| reconcile(kind, Name::of(&*object), shared);
+        let of_task = shared.clone();
         // No limit on concurrency: the gates queue the work, and a cluster that is down delays no other.
-        let results = applier(
-            reconcile,
-            |_, never, _| match *never {},
-            shared.clone(),
-            store,
-            requests,
-            Config::default(),
-        );
-        tasks.spawn(results.for_each(|_| async {}).map(move |()| kind.name()));
+        let work = shared.queues[kind as usize].open(move |name| {
+            let span =
+                tracing::info_span!("reconciling object", object.kind = kind.name(), object.name = %name);
+            reconcile(kind, name, of_task.clone()).instrument(span)
+        });
+        tasks.spawn(work.map(move |()| kind.name()));
     }
     tasks.spawn(triggers::follow_access(shared.clone()));
     tasks.spawn(async move {
@@ -214,16 +208,13 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
     }
 }
 
-fn reconcile(kind: Kind, name: Name, shared: Arc<Shared>) -> BoxFuture<'static, Result<Requeue, Infallible>> {
-    Box::pin(async move {
-        let next = match kind {
-            Kind::Bucket => object::reconcile::<GarageBucket>(&shared, &name).await,
-            Kind::Key => object::reconcile::<GarageKey>(&shared, &name).await,
-            Kind::Grant => Box::pin(grant::reconcile(&shared, &name)).await,
-            Kind::Handle => Box::pin(handle::reconcile(&shared, &name)).await,
-            Kind::Record => revocation::reconcile(&shared, &name).await,
-            Kind::Unowned => Some(unowned::reconcile(&shared, &name).await),
-        };
-        Ok(next.map_or_else(Requeue::await_change, Requeue::requeue))
-    })
+async fn reconcile(kind: Kind, name: Name, shared: Arc<Shared>) -> Option<Duration> {
+    match kind {
+        Kind::Bucket => object::reconcile::<GarageBucket>(&shared, &name).await,
+        Kind::Key => object::reconcile::<GarageKey>(&shared, &name).await,
+        Kind::Grant => Box::pin(grant::reconcile(&shared, &name)).await,
+        Kind::Handle => Box::pin(handle::reconcile(&shared, &name)).await,
+        Kind::Record => revocation::reconcile(&shared, &name).await,
+        Kind::Unowned => Some(unowned::reconcile(&shared, &name).await),
+    }
 }
