@@ -13,7 +13,7 @@ RUN rustup component add llvm-tools && CARGO_BUILD="cargo auditable build" image
 
 # glibc and libgcc, no shell, no package manager.
 FROM gcr.io/distroless/cc-debian12:nonroot
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="garage-holdfast" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
