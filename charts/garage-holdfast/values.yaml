@@ -170,7 +170,8 @@ resources:
     cpu: 20m
     memory: 64Mi
   limits:
-    memory: 256Mi
+    # Holds the 9,000 buckets and keys that a Garage can have, and a long conversion beside them.
+    memory: 512Mi
 
 # Metadata and scheduling of the operator's Pods.
 podAnnotations: {}

@@ -11,8 +11,10 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::Instant;
 
-/// A list of at least this many objects is reused.
-const MANY: usize = 25;
+/// A list of at least this many buckets or keys is reused.
+const MANY: usize = 200;
+/// So is one of this many grants, which every object of a tenant needs.
+const MANY_GRANTS: usize = 25;
 /// For this long.
 const RECENT: Duration = Duration::from_secs(60);
 /// For this long, it is not read again only to confirm a warning.
@@ -23,9 +25,9 @@ type Objects<K> = BTreeMap<Name, Arc<K>>;
 
 /// The last long list of one kind.
 #[derive(Default)]
-struct Recent<T>(Mutex<Option<(Instant, T)>>);
+struct Recent<T, const LONG: usize>(Mutex<Option<(Instant, T)>>);
 
-impl<T: Clone> Recent<T> {
+impl<T: Clone, const LONG: usize> Recent<T, LONG> {
     fn with<R>(&self, read: impl FnOnce(&(Instant, T)) -> R) -> Option<R> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         last.take_if(|(at, _)| at.elapsed() > RECENT);
@@ -45,7 +47,7 @@ impl<T: Clone> Recent<T> {
             return Ok(objects);
         }
         let listed = list(client, namespaces).await?;
-        let is_long = listed.len() >= MANY;
+        let is_long = listed.len() >= LONG;
         let objects: T = listed.into_iter().collect();
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
             is_long.then(|| (Instant::now(), objects.clone()));
@@ -56,9 +58,9 @@ impl<T: Clone> Recent<T> {
 /// The last long lists, each of all watched namespaces.
 #[derive(Default)]
 pub(crate) struct Lists {
-    buckets: Recent<Objects<GarageBucket>>,
-    keys: Recent<Objects<GarageKey>>,
-    grants: Recent<Grants>,
+    buckets: Recent<Objects<GarageBucket>, MANY>,
+    keys: Recent<Objects<GarageKey>, MANY>,
+    grants: Recent<Grants, MANY_GRANTS>,
 }
 
 impl Lists {

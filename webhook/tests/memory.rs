@@ -151,7 +151,7 @@ async fn an_object_of_very_many_values_costs_a_few_times_its_text() {
     }
 }
 
-/// The chart's limit of 256 MiB must also hold the rest of the operator.
+/// The chart's memory limit must also hold the rest of the operator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_longest_list_costs_little_more_than_its_text_and_its_answer() {
     const BUDGET: usize = 64 << 20;

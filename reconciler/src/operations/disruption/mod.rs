@@ -221,7 +221,9 @@ fn who_is_behind(record: &Disruption) -> String {
 fn catching_up(facts: &Facts<'_>, timings: &Timings, record: &Disruption, waits: &catch_up::Waits) -> String {
     let who = who_is_behind(record);
     let what = match record.phase {
-        Phase::Away | Phase::Hashing => "the nodes have not finished hashing their tables",
+        Phase::Away | Phase::Hashing => {
+            "the nodes are preparing to compare their tables, which needs no action"
+        }
         Phase::Comparing => "the nodes are comparing their tables",
         Phase::Fetching | Phase::CaughtUp => "the nodes are checking their blocks",
     };
