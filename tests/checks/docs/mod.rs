@@ -212,3 +212,21 @@ fn every_part_of_the_soak_is_listed() {
     assert!(parts.len() > 20, "{parts:?}");
     assert_eq!(listed.lines().filter_map(|line| line.split(' ').next()).collect::<Vec<_>>(), parts);
 }
+
+#[test]
+fn each_section_of_the_manual_that_a_message_names_exists() {
+    let mut files = rules::Files::new();
+    rules::read(&root(), "", &mut files);
+    let (heading, named) = (
+        rules::regex(r"(?m)^#+ (?:\d+\. )?(.*)"),
+        rules::regex(r#" '([A-Z](?:[^\n"']|'\w)+)' in the manual"#),
+    );
+    let pages =
+        files.iter().filter(|(path, _)| path.starts_with("docs/src/") && !path.contains("/internals/"));
+    let headings: Vec<String> =
+        pages.flat_map(|(_, page)| heading.captures_iter(page)).map(|it| it[1].replace('`', "")).collect();
+    let sections: Vec<String> =
+        files.values().flat_map(|text| named.captures_iter(text)).map(|it| it[1].to_owned()).collect();
+    let missing: Vec<&String> = sections.iter().filter(|it| !headings.contains(it)).collect();
+    assert!(sections.len() > 10 && missing.is_empty(), "{missing:?}");
+}

@@ -474,7 +474,7 @@ table! {
             [after_first_layout().needs(Rescue)] "If a volume is lost, run " ("replace-disk" Member) ".";
         MovingIn False Working
             "The site is moving in from another StatefulSet or a Deployment, whose Pods still run some of its nodes."
-            "Continue with 'Move in from Garage's Helm chart' in the manual.";
+            "Continue with 'Move in from a StatefulSet or a Deployment' in the manual.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
