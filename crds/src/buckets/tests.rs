@@ -409,8 +409,8 @@ fn a_check_reads_only_the_grants_that_can_include_its_namespace() {
         entry["kind"] = json!("GarageBucket");
         object("GarageReferenceGrant", "garage", &format!("g{index}"), json!({"from": [entry]}), Value::Null)
     });
-    let user = bucket("apps", json!({"clusterRef": {"name": "main", "namespace": "garage"}}));
-    let mut catalog = catalog(grants.chain([user]).collect());
+    let tenant = bucket("apps", json!({"clusterRef": {"name": "main", "namespace": "garage"}}));
+    let mut catalog = catalog(grants.chain([tenant]).collect());
     let read = |catalog: &Catalog, within| {
         let open = catalog.grants.open_to("apps", catalog.namespaces.get("apps"), Some(within));
         open.map(|(name, _)| name.name.clone()).collect::<Vec<_>>()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_tests::bed::Bed;
-use holdfast_tests::operator::{NAMESPACE, is_operator_request};
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::let_pass;
 use k8s_openapi::api::core::v1::Namespace;
@@ -22,7 +22,7 @@ const PER_TENANT: usize = 5;
 
 pub(crate) async fn many_tenants_are_measured(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed).await?;
-    let (started, idle, mark) = (Instant::now(), Usage::of_leader(&world).await?, world.bed.audit_mark()?);
+    let (started, idle) = (Instant::now(), Usage::of_leader(&world).await?);
     let mut tenants = 0;
     for size in std::env::var(SIZES)?.split(',') {
         let size: usize = size.parse()?;
@@ -34,18 +34,12 @@ pub(crate) async fn many_tenants_are_measured(bed: Arc<Bed>) -> TestResult {
             let_pass(Duration::from_secs(2)).await;
         }
         let now = Usage::of_leader(&world).await?;
-        let lists = world.bed.audited_since(mark)?.into_iter().filter(|event| {
-            is_operator_request(event)
-                && event["verb"] == "list"
-                && event["objectRef"]["resource"] == "garagereferencegrants"
-        });
         println!(
-            "{size} buckets and keys with {tenants} grants: {} s, {:.1} s of CPU, {} reconciles, {} Admin API calls, {} lists of grants, {} MiB at the peak",
+            "{size} buckets and keys with {tenants} grants: {} s, {:.1} s of CPU, {} reconciles, {} Admin API calls, {} MiB at the peak",
             started.elapsed().as_secs(),
             now.cpu.saturating_sub(idle.cpu).as_secs_f32(),
             world.metric("buckets_reconciles_total", "").await?,
             world.metric("buckets_admin_calls_total", "").await?,
-            lists.count(),
             now.peak_mebibytes,
         );
         time_commands(&world).await?;
