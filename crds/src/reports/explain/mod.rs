@@ -328,7 +328,7 @@ table! {
             on claims { "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, such as a claim without a volume, fix it. To work on the volumes again, hold the member again." };
         InService False Good
             "The member is back with its own identity."
-            "Request a proof before the next maintenance. The downtime invalidated the last one.";
+            "The downtime invalidated the proof before it. Unless FullyReplicated is True again, request a new one before the next maintenance.";
         DifferentIdentity False Act
             "The member came back with a different identity, because its metadata disk is new or was wiped. It does not get a role automatically."
             "If you replaced or wiped the disk, run " ("replace" Member) "."
