@@ -16,6 +16,7 @@ use crate::operations::disruption::verdicts::{Commitments, Eviction, Grounds};
 use crate::operations::disruption::{self, DisruptionDecision, majority};
 use crate::operations::{conflicts, federation, proof};
 use crate::site::SitePlan;
+use crate::site::members::moved_in;
 use crate::site::resources::eviction::{Guard, State};
 use crate::site::resources::foreign_budget;
 
@@ -76,7 +77,7 @@ pub(super) fn grounds<'a>(
         nodes: catch_up.map(|it| it.condition.clone()),
         obstacle: plan.obstacle.as_ref(),
         no_majority: majority::without_a_member(observation).err(),
-        shared_machine,
+        shared_machine: moved_in::bars_drains(input.view()).or(shared_machine),
         budget_conflict: foreign_budget::conflict(input.view()),
         lacks_turn: input.federation.as_ref().and_then(|it| it.survey.bars_disruption()),
         clock: input.view().clock,

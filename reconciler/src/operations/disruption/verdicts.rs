@@ -17,7 +17,7 @@ pub(crate) struct Grounds<'a> {
     pub(crate) obstacle: Option<&'a Obstacle>,
     /// E5: why no majority of all roles would remain without a member.
     pub(crate) no_majority: Option<String>,
-    /// N72: why a whole Node cannot go down even if a single member can.
+    /// N72, N176: why a whole Node cannot go down even if a single member can.
     pub(crate) shared_machine: Option<Condition>,
     /// N220: why an eviction fails whatever the site allows.
     pub(crate) budget_conflict: Option<Condition>,

@@ -2,7 +2,7 @@
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::ClusterId;
-use holdfast_crds::reports::conditions::PoolsReason;
+use holdfast_crds::reports::conditions::{Condition, DisruptionReason, PoolsReason};
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::storage::claims::Volumes;
 use kube::ResourceExt as _;
@@ -26,6 +26,15 @@ fn members(view: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
 pub(crate) fn expected(view: &KubernetesView, garage_node: &str) -> Option<NodeId> {
     let node = view.garage_nodes.as_ref()?.get(garage_node)?;
     identity(view, node).filter(|_| node.identity_node().is_none())
+}
+
+/// Why no machine may go down yet. The operator does not know the Nodes of the old Pods, and none of its budgets selects them.
+pub(crate) fn bars_drains(view: &KubernetesView) -> Option<Condition<DisruptionReason>> {
+    let name = members(view).map(GarageNode::name_any).find(|name| expected(view, name).is_some())?;
+    let message = format!(
+        "{name} has not moved in yet, and no drain waits for its old Pod; finish the move before you drain a Node"
+    );
+    Some(Condition::no(DisruptionReason::PreconditionsNotMet, message))
 }
 
 /// Whether every member has the disks of the Garage that other Services of the namespace lead to.
