@@ -126,6 +126,10 @@ impl Release {
     async fn wait_for_report(&self, flags: &[&str], words: &str) -> Result<String> {
         let attempt = async || -> Result<String> {
             let (code, report) = self.migrate(&[flags, &["--wait", "--timeout=5m"]].concat()).await?;
+            // Otherwise Garage first tries each earlier address of the node, and waits two minutes for each.
+            if code == Some(0) && report.contains("If the nodes stay apart") && !report.contains(words) {
+                self.run(&report).await?;
+            }
             if code == Some(0) && report.contains(words) { Ok(report) } else { Err(report.into()) }
         };
         Ok(Deadline::new(WITHIN, Duration::from_secs(5)).retry(words, attempt).await?)

@@ -181,17 +181,20 @@ impl Plan<'_> {
         (ready["status"] != "True").then(|| format!("the operator says: {}", text(&ready["message"])))
     }
 
-    /// An old and a new Pod do not find each other if both have a new address.
+    /// An old and a new Pod do not find each other if both have a new address. Otherwise, each node first tries every earlier address of the
+    /// other, which can take two minutes each.
     pub(crate) fn connect(&self) -> Option<Instruction> {
         let running = || self.members.iter().filter_map(|it| Some((it, it.answer().ok()?)));
         let port = self.config.ports().find(|(name, _)| *name == "rpc")?.1;
-        let (first, view) = running().next()?;
-        let dial = |(member, answer): (&Member<'_>, &Answer)| {
+        let dial = |from: &Member<'_>, (member, answer): (&Member<'_>, &Answer)| {
             let address =
                 std::net::SocketAddr::new(text(&member.pod()?["status"]["podIP"]).parse().ok()?, port);
-            self.garage(first, &format!("node connect {}", word(&format!("{}@{address}", answer.id))))
+            self.garage(from, &format!("node connect {}", word(&format!("{}@{address}", answer.id))))
         };
-        let commands: Vec<String> = running().filter(|(_, it)| !view.sees(it.id)).filter_map(dial).collect();
+        let commands = running().flat_map(|(from, view)| {
+            running().filter(|(_, it)| !view.sees(it.id)).filter_map(move |to| dial(from, to))
+        });
+        let commands: Vec<String> = commands.collect();
         (!commands.is_empty()).then(|| step("If the nodes stay apart, connect them.", commands))
     }
 

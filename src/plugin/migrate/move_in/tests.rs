@@ -274,6 +274,7 @@ fn what_the_move_cannot_keep_is_named_before_any_step(#[case] change: fn(&mut Fa
 #[case::restored_claim(|it: &mut Facts| edit(it, "PersistentVolumeClaim", "meta-garage-0", &json!({"metadata": {"uid": "new"}})), "has no annotation")]
 #[case::on_its_way(|it: &mut Facts| drop(stop(it, "garage-2")), "member garage-node-2 does not run yet")]
 #[case::apart(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[1].is_up = false); }, "node connect")]
+#[case::apart_from_the_second(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[1].is_up = false); }, "exec garage-1 -c app -- /garage node connect")]
 #[case::dead_connection(|it: &mut Facts| { move_member(it, 2); answers(it, |it| it.peers[2].last_seen_secs_ago = Some(36)); }, "is not connected")]
 #[case::evicted_early(|it: &mut Facts| move_member(it, 0), "--replicas=2")]
 #[case::without_tags(|it: &mut Facts| (0..3).for_each(|ordinal| move_member(it, ordinal)), "has not added its tags")]
