@@ -172,7 +172,8 @@ soak: ## Run the third tier, which is too long for every commit (PART runs one p
 	@tests/needs.sh soak
 	@tests/assets.sh soak
 	@cargo build --locked --workspace --bins --tests
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
+	@$(MAKE) --no-print-directory --keep-going $(if $(PART),--jobs=1,--jobs=$(or $(HOLDFAST_CLUSTERS),2) --output-sync=target) \
+	  $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
 
 # Together, the parts run every suite in full, with an unmodified Garage. A check fails for a suite that is missing here.
 soak-ordinary: # Ordinary actions at random for MINUTES (default 30), from the seed 1000 x SEED

@@ -69,6 +69,7 @@ pub async fn add_volumes_of(
         bed.disks.mount(node, &path(set, volume), size << 30)?;
     }
     bed.add_node(node, &[]).await?;
+    let _alone = bed.creating.lock().await;
     bed.apply(&manifest_of(node, set, class, volumes)?).await.map(drop)
 }
 

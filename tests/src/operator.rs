@@ -34,6 +34,7 @@ pub struct Replica {
 impl Bed {
     /// Installs the operator unless an earlier test did. It gets its own Nodes, so that faults of storage Nodes do not affect it.
     pub async fn ensure_operator(&self) -> Result<()> {
+        let _alone = self.creating.lock().await;
         if !self.replicas().await?.is_empty() {
             return Ok(());
         }

@@ -134,7 +134,8 @@ impl Site {
         self.pools.iter().flat_map(|pool| pool.nodes.clone()).chain(self.claim_nodes.clone()).collect()
     }
 
-    /// Prepares the machines: Nodes with the pools' labels, and a mounted, marked disk for each HostPath.
+    /// Prepares the machines: Nodes with the pools' labels, and a mounted, marked disk for each HostPath. The Nodes of the default
+    /// group get the label `site=NAMESPACE`, with which a `nodeSelector` keeps concurrent sites apart.
     pub async fn prepare(&self, bed: &Bed) -> Result<()> {
         for pool in &self.pools {
             for node in &pool.nodes {
@@ -146,6 +147,7 @@ impl Site {
             }
         }
         for node in &self.claim_nodes {
+            bed.add_node(node, &[("site", &self.namespace)]).await?;
             claims::add_volumes(bed, node, claims::FIRST).await?;
         }
         Ok(())

@@ -111,7 +111,7 @@ impl Suite {
         Self(Kind::Scenario { options, has_real_kubelets: true, tests })
     }
 
-    /// Independent tests without Kubernetes, two at a time.
+    /// Independent tests without Kubernetes, three at a time.
     pub fn standalone(tests: Vec<Test<StandaloneBody>>) -> Self {
         Self(Kind::Standalone(tests))
     }
@@ -159,7 +159,7 @@ impl Suite {
                 }
             }
             Kind::Standalone(tests) => {
-                run_standalone(suite, only(tests, &names), &with_threads(arguments, 2))
+                run_standalone(suite, only(tests, &names), &with_threads(arguments, 3))
             }
         }
     }

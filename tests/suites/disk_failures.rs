@@ -12,7 +12,6 @@ use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::{Error, test};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 /// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_mins(15);
@@ -40,8 +39,6 @@ pub(crate) fn suite() -> Suite {
     )
 }
 
-static INSTALLED: OnceCell<()> = OnceCell::const_new();
-
 /// A proven site on its own machines, with its objects on all of them.
 async fn ensure_site(
     bed: &Arc<Bed>,
@@ -49,7 +46,7 @@ async fn ensure_site(
     garage: &str,
     spec: &Value,
 ) -> Result<(Site, Load), Box<dyn std::error::Error + Send + Sync>> {
-    Box::pin(INSTALLED.get_or_try_init(|| bed.ensure_operator())).await?;
+    Box::pin(bed.ensure_operator()).await?;
     let mut site = Site::new(garage);
     (site.namespace, site.name) = (format!("objects-{number}"), format!("site-{number}"));
     let members = spec["replication"]["factor"].as_u64().unwrap_or(3);

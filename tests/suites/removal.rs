@@ -29,8 +29,9 @@ macro_rules! eventually {
 }
 
 pub(crate) fn suite() -> Suite {
-    Suite::sequence(
+    Suite::parallel(
         bed::Options::default(),
+        4,
         vec![
             test!(Soak, a_pool_of_four_shrinks_to_three_and_the_member_does_not_return),
             test!(Ci, a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted),
@@ -66,16 +67,17 @@ struct Scenario {
 
 impl Scenario {
     async fn begin(bed: Arc<Bed>, tag: &str, kind: Kind, members: usize, spec: Value) -> Result<Self, Error> {
-        if bed.leader().await.is_err() {
-            bed.ensure_operator().await?;
-        }
+        bed.ensure_operator().await?;
         let nodes: Vec<String> = (1..=members).map(|n| format!("{tag}-{n}")).collect();
         let mut site =
             Site { namespace: tag.to_owned(), pools: Vec::new(), spec, ..Site::new(assets::GARAGE) };
         site.spec["network"] = json!({"rpcPingTimeout": "2s", "rpcTimeout": "10s"});
         match kind {
             Kind::Pool => site.pools.push(Pool { nodes: nodes.clone(), ..Pool::new(tag, &[]) }),
-            Kind::Claims => site.claim_nodes.clone_from(&nodes),
+            Kind::Claims => {
+                site.claim_nodes.clone_from(&nodes);
+                site.spec["storage"]["nodeSelector"] = json!({"site": tag});
+            }
         }
         site.bring_up(&bed).await?;
         let (name, member, disks) = if kind == Kind::Pool {

@@ -16,7 +16,7 @@ use holdfast_tests::{Error, test};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+
 use tokio::task::JoinHandle;
 
 use crate::steps::eventually;
@@ -244,7 +244,6 @@ pub(crate) async fn on_own_nodes(
     version: &str,
     mut spec: Value,
 ) -> Result<Site, Error> {
-    static PREPARING: Mutex<()> = Mutex::const_new(());
     assets::garage(version)?;
     spec["storage"]["nodeSelector"] = json!({"site": namespace});
     let site = Site {
@@ -253,15 +252,13 @@ pub(crate) async fn on_own_nodes(
         spec,
         ..Site::on_claims(version)
     };
-    // The sites share the operator and a StorageClass.
-    let alone = PREPARING.lock().await;
+
     bed.ensure_operator().await?;
     site.prepare(bed).await?;
-    drop(alone);
+
     for node in &site.claim_nodes {
         // Room for the database of 200,000 objects.
         bed.disks.copy_to(node, &claims::path(FIRST, "metadata"), 4 << 30)?;
-        bed.kubectl(&["label", "node", node, &format!("site={namespace}")]).await?;
     }
     bed.apply(&site.manifest()?).await?;
     site.wait_up_within(bed, CAUGHT_UP).await?;

@@ -81,6 +81,8 @@ pub struct Bed {
     pub client: Client,
     images: Arc<ImageTable>,
     agents: Mutex<BTreeMap<String, Arc<Agent>>>,
+    /// Held while a test creates something that all sites share, such as the operator or a StorageClass.
+    pub(crate) creating: tokio::sync::Mutex<()>,
 }
 
 impl Bed {
@@ -120,6 +122,7 @@ impl Bed {
             client,
             images: Arc::new(images(options)?),
             agents: Mutex::default(),
+            creating: tokio::sync::Mutex::default(),
         })
     }
 

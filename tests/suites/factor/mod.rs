@@ -22,8 +22,9 @@ const ONE_OF_THREE: Shape = Shape { is_pool: false, members: 1, nodes: 3, factor
 const PHASES: [&str; 5] = ["Proving", "Restarting", "Syncing", "Opening", "Verifying"];
 
 pub(crate) fn suite() -> Suite {
-    Suite::sequence(
+    Suite::parallel(
         bed::Options { long_tests: true, ..bed::Options::default() },
+        3,
         vec![
             test!(Ci, one_member_becomes_three_from_git_while_the_operator_is_killed_in_each_phase),
             test!(Soak, bad_requests_are_refused_and_a_change_is_rolled_back_after_the_members_stopped),

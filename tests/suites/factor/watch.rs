@@ -53,9 +53,6 @@ impl Watched {
             site.spec["storage"] = json!({"replicas": shape.members, "nodeSelector": {"site": name}});
         }
         site.prepare(bed).await?;
-        for node in &site.claim_nodes {
-            bed.kubectl(&["label", "node", node, &format!("site={name}")]).await?;
-        }
         bed.apply(&site.manifest()?).await?;
         let admin = Admin { bed: bed.clone(), site };
         admin.await_ready(shape.members).await?;

@@ -67,9 +67,7 @@ pub(crate) fn site(bed: &Arc<Bed>, zone: &str, members: usize) -> Admin {
 /// Prepares the machines of a site, and applies its manifests.
 pub(crate) async fn apply(Admin { bed, site }: &Admin, rpc_secret: &str) -> Result<()> {
     site.prepare(bed).await?;
-    for node in site.nodes() {
-        bed.add_node(&node, &[("site", &site.namespace)]).await?;
-    }
+
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "rpc", "namespace": site.namespace},
         "stringData": {"secret": rpc_secret.repeat(32)},

@@ -12,7 +12,6 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::sync::Mutex;
 
 use crate::steps::{Admin, Result, WITHIN, eventually};
 
@@ -43,10 +42,8 @@ pub(crate) struct Fixture {
 
 impl Fixture {
     pub(crate) async fn begin(bed: Arc<Bed>, namespace: &str, kind: Kind, members: usize) -> Result<Self> {
-        static INSTALLING: Mutex<()> = Mutex::const_new(());
-        let installing = INSTALLING.lock().await;
         bed.ensure_operator().await?;
-        drop(installing);
+
         let nodes: Vec<String> = (0..members).map(|index| format!("{namespace}-{index}")).collect();
         let spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "7s"}});
         let mut site =

@@ -11,7 +11,7 @@ use holdfast_tests::load::{Load, Pace, Store, content};
 use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -46,15 +46,8 @@ pub(crate) fn site(name: &str, factor: usize, members: usize) -> Site {
 
 /// Gives the site its Nodes and volumes.
 pub(crate) async fn prepare(bed: &Bed, site: &Site) -> Result<()> {
-    // The sites share the operator and a StorageClass.
-    static PREPARING: Mutex<()> = Mutex::const_new(());
-    let _alone = PREPARING.lock().await;
     bed.ensure_operator().await?;
-    site.prepare(bed).await?;
-    for node in site.nodes() {
-        bed.kubectl(&["label", "node", &node, &format!("site={}", site.namespace)]).await?;
-    }
-    Ok(())
+    Ok(site.prepare(bed).await?)
 }
 
 impl Fixture {
