@@ -48,7 +48,7 @@ fn without_interval(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &
         }
         Fact::Unknown(_) => {
             let message = format!(
-                "whether the site takes metadata snapshots, as only a new one does by default; {step}"
+                "whether the site is new, and so takes metadata snapshots by default; if it exists already, {step}"
             );
             subject.unchecked(at, RULE, message);
         }

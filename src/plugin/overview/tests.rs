@@ -165,12 +165,13 @@ fn the_long_form_says_once_that_the_replacement_takes_the_steps() {
 }
 
 #[test]
-fn a_site_without_a_layout_is_not_told_to_replace_a_disk() {
+fn a_site_without_a_layout_is_not_told_to_replace_a_disk_or_to_request_a_proof() {
     for reason in ["WaitingForMembers", "VolumeUnavailable", "MarkerMissing", "NodeNotReady"] {
         let old = with(healthy(), &format!("NodeLocalPoolsReady/{reason} FullyReplicated/NotVerified"));
         let new = without(set(old.clone(), "status.phase", json!("Pending")), "QuorumAtRisk");
         assert!(long(old).contains("replace-disk"), "{reason}");
-        assert!(!long(new.clone()).contains("replace-disk"), "{reason}");
+        let details = long(new.clone());
+        assert!(!details.contains("replace-disk") && !details.contains("holdfast verify"), "{details}");
         let text = answers(new, "unknown", "not checked");
         assert!(text.contains(reason) && !line(&text, "Next:").contains("kubectl"), "{text}");
     }

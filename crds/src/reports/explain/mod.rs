@@ -267,7 +267,8 @@ table! {
             "Nothing on this site. FederationVerified says whether the other sites need a proof.";
         NotVerified Unknown Act
             "There is no valid proof. Either none was requested, or a change or an outage invalidated it. The message says which."
-            "Request one with " ("verify" Site) ", or set the annotation that the message names. If a member is down or broken, fix that first: see NodeLocalPoolsReady.";
+            "If a member is down or broken, fix that first: see NodeLocalPoolsReady."
+            [after_first_layout()] "Request a proof with " ("verify" Site) ", or set the annotation that the message names.";
     }
     NodeLocalOutOfService {
         SafeToService True Good

@@ -328,8 +328,11 @@ fn not_verified(evaluation: &Evaluation<'_>) -> (String, Option<String>) {
     }
     let verification = &evaluation.verification;
     if verification.started_at.or(verification.verified_at).is_none() {
-        let why = if evaluation.facts.storage.is_empty() { "the layout has no storage node" } else { NEVER };
-        return because(why);
+        if evaluation.facts.storage.is_empty() {
+            let why = "the layout has no storage node";
+            return (why.to_owned(), Some(why.to_owned()));
+        }
+        return because(NEVER);
     }
     // Only the reconciliation that ended a proof knows why. Later ones carry its message over, unread.
     if let Some(previous) = &evaluation.facts.site.condition
