@@ -127,7 +127,8 @@ impl Machines {
         eventually("the site is admitted", async || Ok(bed.apply(&site.manifest()?).await?)).await?;
         site.wait_up_within(bed, WITHIN).await?;
         let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "objects").await?));
-        load.write(20, 40_000).await?;
+        // Many sites start at once on one disk, which can stall a member.
+        eventually("the first objects are written", async || Ok(load.write(20, 40_000).await?)).await?;
         Ok((Admin { bed: bed.clone(), site }, load))
     }
 

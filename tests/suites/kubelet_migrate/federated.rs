@@ -6,7 +6,7 @@ use holdfast_tests::bed::kubelets::Kubelets;
 use holdfast_tests::bed::{Bed, assets};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::site::{Member, garage_image, yaml};
+use holdfast_tests::site::{Member, Site, garage_image, yaml};
 use holdfast_tests::suite::{Suite, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
@@ -98,9 +98,18 @@ async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc
         of_gateways.push(load);
     }
 
+    // The administrator chooses the time of the rollout. The old CRDs have no `updateStrategy`.
+    let door = Admin { bed: bed.clone(), site: Site { name: "door".to_owned(), ..site.clone() } };
+    for it in [&admin, &door] {
+        it.edit(json!({"maintenance": {"suspended": true}})).await?;
+    }
     let report = migrate(&bed, &[], 0).await?;
     assert!(report.contains("it is federated, and has no spec.layoutManagement.siteRole"), "{report}");
     switch(&bed, &report).await?;
+    for it in [&admin, &door] {
+        let spec = json!({"maintenance": null, "updateStrategy": {"type": "OnDelete"}});
+        eventually("the webhooks answer", async || it.edit(spec.clone()).await).await?;
+    }
     eventually("the migration is complete", async || migrate(&bed, &["--verify"], 0).await).await?;
     site.wait_reason(&bed, "FederationReady", "NotCoordinated", WITHIN).await?;
 
@@ -118,8 +127,7 @@ async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc
     assert!(admin.run("logs --member garage-gateway-0", 0).await?.contains("Loading configuration"));
     assert_eq!(addresses_and_layout().await?, before);
 
-    // The first change of the spec gives the Pods their init container.
-    admin.edit(json!({"layoutManagement": {"siteRole": "Writer"}})).await?;
+    admin.edit(json!({"layoutManagement": {"siteRole": "Writer"}, "updateStrategy": null})).await?;
     site.wait_reason(&bed, "FederationReady", "Coordinated", WITHIN).await?;
     site.wait_reason(&bed, "StorageRolloutReady", "Converged", WITHIN).await?;
     assert_eq!(addresses_and_layout().await?, before);
