@@ -299,12 +299,22 @@ async fn a_database_that_is_lost_during_the_sync_is_noticed_and_restored(bed: Ar
     admin.run(&format!("hold {first} --unverified --yes"), 0).await?;
     admin.hold_reason("Stopped").await?;
     admin.run(&format!("restore-snapshot {first} {SHELL} --yes"), 0).await?;
+    // The block references are few. If they had all synced before the loss, the member got them back, and no block is at risk.
+    let databases = &admin.site.get(&bed.client).await?.data["status"]["redundancy"]["databases"];
+    let lacked_references =
+        databases.as_array().ok_or("no record")?.iter().any(|it| it["suspectedLoss"].is_object());
     admin.run("release", 0).await?;
-    // The snapshot could lack later writes, so no blocks repair runs until the administrator accepts that.
     admin.await_phase("Verifying").await?;
-    let loss = admin.site.wait_reason(&bed, "FullyReplicated", "MetadataMayBeLost", WITHIN).await?;
-    let (_, token) = loss["message"].as_str().and_then(|it| it.split_once("accept-metadata-loss=")).unwrap();
-    admin.site.annotate(&bed, "garage.rajsingh.info/accept-metadata-loss", token.split('`').next()).await?;
+    if lacked_references {
+        // The snapshot could lack later writes, so no blocks repair runs until the administrator accepts that.
+        let loss = admin.site.wait_reason(&bed, "FullyReplicated", "MetadataMayBeLost", WITHIN).await?;
+        let (_, token) =
+            loss["message"].as_str().and_then(|it| it.split_once("accept-metadata-loss=")).unwrap();
+        admin
+            .site
+            .annotate(&bed, "garage.rajsingh.info/accept-metadata-loss", token.split('`').next())
+            .await?;
+    }
     admin.await_phase("Completed").await?;
     site.read_back().await?;
     admin.delete().await

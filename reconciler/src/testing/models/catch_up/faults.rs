@@ -249,9 +249,10 @@ impl World {
             Fault::NoClients => self.after_outage(|it, end| it.without_clients_until = end),
             Fault::Proof(is_young) => {
                 if is_young {
-                    // The check must outlast the repairs of the proof.
+                    // The check must outlast the repairs of the proof. A node that the write has missed has queued none.
                     let item = self.garage.write(Kind::Block, A, &[]);
-                    self.garage.nodes[C].queue.insert(item, self.garage.now + 2 * LONG_TIMEOUT);
+                    let (due, node) = (self.garage.now + 2 * LONG_TIMEOUT, &mut self.garage.nodes[C]);
+                    node.queue.extend(node.rows.contains(&item).then_some((item, due)));
                 }
                 let node = &mut self.garage.nodes[C];
                 node.forgiven.append(&mut node.files);
