@@ -218,8 +218,9 @@ async fn a_pool_of_four_shrinks_to_three_and_the_member_does_not_return(bed: Arc
 
     let third = scenario.plugin("remove", &["shrink-1", "--yes"]).await?;
     assert!(third.err.contains("2 storage nodes would remain, but the replication factor is 3"), "{third:?}");
-    // Its Node is still selected.
-    assert_eq!((scenario.count("pods").await, scenario.count("garagenodes").await), (3, 3));
+    // Its Node is still selected. Each other one has a member and a drain guard.
+    assert_eq!((scenario.count("pods").await, scenario.count("garagenodes").await), (6, 3));
+    assert_eq!(scenario.site.members(&scenario.bed).await?.len(), 3);
     scenario.end().await
 }
 
