@@ -98,14 +98,11 @@ async fn a_federated_site_is_migrated_without_a_restart_or_a_new_layout(bed: Arc
         of_gateways.push(load);
     }
 
-    // The administrator chooses the time of the rollout. The old CRDs have no `updateStrategy`.
-    let door = Admin { bed: bed.clone(), site: Site { name: "door".to_owned(), ..site.clone() } };
-    for it in [&admin, &door] {
-        it.edit(json!({"maintenance": {"suspended": true}})).await?;
-    }
     let report = migrate(&bed, &[], 0).await?;
     assert!(report.contains("it is federated, and has no spec.layoutManagement.siteRole"), "{report}");
     switch(&bed, &report).await?;
+    // Both sites are suspended, because the old CRDs have no `updateStrategy`.
+    let door = Admin { bed: bed.clone(), site: Site { name: "door".to_owned(), ..site.clone() } };
     for it in [&admin, &door] {
         let spec = json!({"maintenance": null, "updateStrategy": {"type": "OnDelete"}});
         eventually("the webhooks answer", async || it.edit(spec.clone()).await).await?;

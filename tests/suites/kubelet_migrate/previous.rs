@@ -202,7 +202,7 @@ impl Builder<'_> {
     }
 }
 
-/// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated and has gateways.
+/// Builds the site, and returns its bucket with the credentials of its GarageKey. With a `nas`, the site is federated and suspended, and has gateways.
 pub(crate) async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Result<Store> {
     let mut builder = Builder { bed, values: BTreeMap::new(), created: Vec::new() };
     let mut objects = documents(SITE)?;
@@ -214,6 +214,7 @@ pub(crate) async fn build(bed: &Bed, site: &Site, nas: Option<&Member>) -> Resul
             json!([{"name": "nas", "zone": "cellar", "connection": connection}]);
         cluster["spec"]["publicEndpoint"] = public_endpoint();
         cluster["spec"]["gateway"] = gateways::tier();
+        cluster["spec"]["maintenance"] = json!({"suspended": true});
     }
     builder.create(objects.clone()).await?;
     let names = [0, 1, 2].map(|ordinal| site.garage_node(ordinal));
