@@ -212,7 +212,7 @@ impl World {
             }
             Fault::BadImage => {
                 self.outage(C, |_| ());
-                self.garage.nodes[C].has_new_image = true;
+                self.garage.nodes[C].image += 1;
                 self.unstable_until = self.garage.now + 600;
             }
             Fault::Backlog => {

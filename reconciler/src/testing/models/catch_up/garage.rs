@@ -44,7 +44,7 @@ pub(super) struct Node {
     pub(super) pod: u8,
     pub(super) restarts: i32,
     pub(super) started_at: i64,
-    pub(super) has_new_image: bool,
+    pub(super) image: u8,
     /// Its process has Garage's own RPC timeout.
     pub(super) has_long_timeout: bool,
     /// Each block is like one that was deleted and referenced again, whose check waits for that of the deletion (G24).

@@ -100,7 +100,7 @@ fn only_the_first_member_with_a_new_image_keeps_the_full_wait() {
     assert!(world.until(|it| it.reason != "CatchingUp") >= 1390);
     for x in [0, 1] {
         world.garage.start(x);
-        world.garage.nodes[x].has_new_image = true;
+        world.garage.nodes[x].image = 1;
         world.reconcile();
         assert_eq!(world.under_writes_until("QuorumIntact"), 210);
     }

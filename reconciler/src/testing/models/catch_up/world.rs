@@ -190,8 +190,7 @@ impl World {
         let lacks_clients = self.without_clients_until > second;
         let longest_timeout = self.longest_timeout(status.rpc_timeout);
         status.rpc_timeout = Some(longest_timeout);
-        let images =
-            self.garage.nodes.each_ref().map(|it| (it.uid(), if it.has_new_image { "new" } else { "old" }));
+        let images = self.garage.nodes.each_ref().map(|it| (it.uid(), it.image.to_string()));
         let signals = Signals {
             pages: &pages,
             failed_reads,
@@ -209,7 +208,7 @@ impl World {
                 .collect(),
             shortest_timeout: self.garage.nodes.iter().map(Node::rpc_timeout).min(),
             longest_timeout,
-            images: images.iter().map(|(uid, image)| (uid.as_str(), *image)).collect(),
+            images: images.iter().map(|(uid, image)| (uid.as_str(), image.as_str())).collect(),
         };
         let by_timers = disruption::step(&input, &FailedReads::default(), status.timers.as_ref());
         let (decision, outcome) =
