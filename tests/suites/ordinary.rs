@@ -41,7 +41,8 @@ async fn a_pool_that_is_applied_again_while_its_old_pods_terminate_starts(bed: A
     bed.apply(&site.manifest()?).await?;
     site.wait_up(&bed).await?;
     let kubectl = format!("kubectl -n {}", site.namespace);
-    let old = bed.shell(&format!("{kubectl} get pods -o name")).await?.replace('\n', " ");
+    let old: Vec<String> = site.members(&bed).await?.iter().map(|it| format!("pod/{}", it.pod)).collect();
+    let old = old.join(" ");
     let set_finalizers = |finalizers: &str| {
         format!(r#"{kubectl} patch {old} --type=merge -p '{{"metadata":{{"finalizers":{finalizers}}}}}'"#)
     };
