@@ -72,6 +72,19 @@ pub struct SuspectedLoss {
     pub since: Time,
     /// The database as last seen.
     pub seen: DatabaseState,
+    /// The last time that its blocks more than doubled without a known restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "crate::resources::schema::object")]
+    pub leap: Option<Leap>,
+}
+
+/// A sudden rise of a block count. It may be the first report of a process that the Pod's status does not show yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leap {
+    /// The blocks before it.
+    pub from: i64,
+    /// The start of the reconcile that saw it.
+    pub at: Time,
 }
 
 /// What shows that metadata may be lost.

@@ -2983,6 +2983,9 @@ spec:
                           type: string
                         suspectedLoss:
                           properties:
+                            leap:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             seen:
                               properties:
                                 blockRefs:
@@ -9128,6 +9131,10 @@ spec:
                         suspectedLoss:
                           description: Set while its metadata may be lost.
                           properties:
+                            leap:
+                              description: The last time that its blocks more than doubled without a known restart.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             seen:
                               description: The database as last seen.
                               properties:

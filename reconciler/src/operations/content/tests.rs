@@ -307,7 +307,8 @@ fn no_scrub_replaces_a_date_that_may_show_lost_metadata() {
     assert_eq!(run.step(5), None);
     run.databases.clone_from(&intact);
     let (seen, since) = (intact[0].intact.clone().unwrap(), run.scene.now);
-    run.databases[0].suspected_loss = Some(SuspectedLoss { sign: LossSign::UnaccountedData, since, seen });
+    run.databases[0].suspected_loss =
+        Some(SuspectedLoss { sign: LossSign::UnaccountedData, since, seen, leap: None });
     assert_eq!(run.step(5), None);
     run.says(Reason::Waiting, "metadata may be lost");
     run.databases = intact;

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::reports::databases::{Counts, DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::reports::databases::{
+    Counts, DatabaseRecord, DatabaseState, Leap, LossSign, SuspectedLoss,
+};
 use holdfast_crds::reports::status::{Phase, Redundancy, Time};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
-use super::rollback::{self, Trend};
+use super::rollback::{self, POD_STATUS_LAG, Trend};
 use crate::garage::{ScrubWorker, Worker};
 use crate::observe::databases::{is_completed, last_scrub, may_share_file_system};
 use crate::observe::{Database, Partition};
@@ -22,6 +24,8 @@ const LARGEST_BLOCK: i64 = 32 << 20;
 const OVERHEAD: u64 = 16;
 /// The most records that a status holds.
 const MAX_RECORDS: usize = 256;
+/// Seconds after its start within which a reconcile has usually read the databases.
+const READ_WITHIN: i64 = 10;
 
 /// The records after this reconcile.
 #[derive(Debug, Default)]
@@ -64,8 +68,8 @@ impl Databases {
             f.local.iter().filter_map(|id| Some((*id, Seen::read(f, previous, *id)?))).collect();
         all.raise_baselines(f, &mut seen);
         let unrecorded = all.signs_without_record(f, previous, &seen);
-        let regrown =
-            all.suspects(f).map(|(_, loss)| loss.seen.blocks).max().filter(|_| all.is_beyond_sync(f));
+        let regrown: BTreeMap<NodeId, i64> =
+            all.suspects(f).filter_map(|(it, _)| Some((it.node_id, all.regrown(f, it.node_id)?))).collect();
         let of_peers = all.of_full_copies(f, &seen);
         // P45: whether so many nodes are doubtful that some metadata may have no current copy.
         let has_no_copy = |trends: &[Trend]| {
@@ -85,11 +89,12 @@ impl Databases {
             let (trend, was_suspect) = (seen.trend(f, record), record.suspected_loss.is_some());
             let rolled_back = (is_lost && trend == Trend::Fell).then_some(LossSign::RolledBack);
             if was_suspect {
-                follow_suspect(f, record, seen, regrown, of_peers, is_lost);
+                follow_suspect(f, record, seen, regrown.get(id).copied(), of_peers, is_lost);
             } else if let Some(sign) =
                 sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()).or(rolled_back)
             {
-                record.suspected_loss = Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone() });
+                record.suspected_loss =
+                    Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone(), leap: None });
                 all.newly_suspect.push(*id);
             } else {
                 record_intact(f, record, seen);
@@ -124,6 +129,20 @@ impl Databases {
     /// Whether so many nodes are suspect that some metadata may have no copy left to sync from.
     pub(super) fn is_beyond_sync(&self, f: &Facts<'_>) -> bool {
         self.suspects(f).count() >= copies(f, f.local.len())
+    }
+
+    /// The most blocks that any suspect node had before the process of node `id` started; `None` while an intact copy is left to
+    /// sync from. A restored database can be read before the status of its Pod shows the restart.
+    fn regrown(&self, f: &Facts<'_>, id: NodeId) -> Option<i64> {
+        let started_at = f.site.pods.get(&id).and_then(|pod| pod.started_at).filter(|_| !f.site.alone);
+        let follows_start = |leap: &Leap| {
+            (0..=POD_STATUS_LAG).contains(&f.now.seconds_since(leap.at))
+                && started_at
+                    .is_some_and(|at| (-POD_STATUS_LAG..=READ_WITHIN).contains(&at.seconds_since(leap.at)))
+        };
+        let before =
+            |loss: &SuspectedLoss| loss.leap.filter(follows_start).map_or(loss.seen.blocks, |it| it.from);
+        self.suspects(f).map(|(_, loss)| before(loss)).max().filter(|_| self.is_beyond_sync(f))
     }
 
     /// Whether no local node knows of any block.
@@ -352,8 +371,7 @@ fn was_freed(record: &DatabaseRecord, then: &DatabaseState, seen: &Seen) -> bool
 
 /// Ends a suspicion, or keeps up with what the node holds meanwhile (P37).
 ///
-/// `regrown` is the most blocks last seen on any suspect node; `None` while an intact copy is left to sync from. `is_lost`: too few
-/// nodes are known to have kept their database.
+/// `regrown` comes from [`Databases::regrown`]. `is_lost`: too few nodes are known to have kept their database.
 fn follow_suspect(
     f: &Facts<'_>,
     record: &mut DatabaseRecord,
@@ -399,6 +417,9 @@ fn follow_suspect(
     if other_engine || restarted && has_shrunk {
         // Another incident: the code for the first one must not accept it.
         loss.since = f.now;
+    }
+    if !restarted && is_far_below(last.blocks, now.blocks) {
+        loss.leap = Some(Leap { from: last.blocks, at: f.now });
     }
     loss.sign = sign.unwrap_or(loss.sign);
     let step = |last: i64, now: i64| if last.abs_diff(now) > last.unsigned_abs() / 8 { now } else { last };

@@ -7,7 +7,7 @@ use holdfast_crds::reports::databases::{Counts, DatabaseRecord};
 use holdfast_crds::reports::status::{Redundancy, Time};
 
 /// Seconds by which a Pod's status may lag behind a restart.
-const POD_STATUS_LAG: i64 = 60;
+pub(super) const POD_STATUS_LAG: i64 = 60;
 /// Garage's default block size.
 const USUAL_BLOCK: i64 = 1 << 20;
 /// Counts alone cause a status write only once in this many progress steps.

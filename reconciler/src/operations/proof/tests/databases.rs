@@ -1,6 +1,7 @@
 //! A proof never deletes blocks whose metadata may be lost.
 
 use holdfast_crds::reports::databases::{DatabaseRecord, LossSign};
+use rstest::rstest;
 
 use super::*;
 use crate::observe::{GarageView, Partition, Role};
@@ -199,6 +200,48 @@ impl Edited {
     fn restart(&mut self) {
         self.w.site.pods.values_mut().for_each(|pod| pod.restarts += 1);
     }
+}
+
+#[rstest]
+#[case::the_pod_still_shows_the_old_process(true, -1, None)]
+#[case::the_pod_shows_no_process(false, -1, None)]
+#[case::it_started_during_the_reconcile(true, 5, None)]
+#[case::it_started_after_new_writes(true, 30, Some(LossSign::Shrunk))]
+#[case::it_started_long_before_them(true, -120, Some(LossSign::Shrunk))]
+fn databases_that_are_back_before_the_status_of_their_pods_end_the_suspicion(
+    #[case] is_shown_running: bool,
+    #[case] started_after_the_leap: i64,
+    #[case] sign: Option<LossSign>,
+) {
+    let mut site = Edited::new(true);
+    site.w.site.replication_factor = Some(3);
+    assert_eq!(site.sees(1000, 1000, 500), None);
+    site.restart();
+    assert_eq!(site.sees(0, 0, 500), Some(LossSign::Shrunk));
+
+    let pods = site.w.site.pods.clone();
+    site.w.site.pods.retain(|_, _| is_shown_running);
+    assert_eq!(site.sees(1000, 1000, 500), Some(LossSign::Shrunk), "growth alone may be new writes");
+    site.w.site.pods = pods;
+    site.restart();
+    let started_at = time(site.w.garage.now + started_after_the_leap);
+    site.w.site.pods.values_mut().for_each(|pod| pod.started_at = Some(started_at));
+    assert_eq!(site.sees(1000, 1000, 500), sign);
+}
+
+#[test]
+fn a_restart_that_shows_long_after_a_leap_does_not_end_the_suspicion() {
+    let mut site = Edited::new(true);
+    assert_eq!(site.sees(1000, 1000, 500), None);
+    site.restart();
+    for blocks in [0, 1000] {
+        assert_eq!(site.sees(blocks, blocks, 500), Some(LossSign::Shrunk));
+    }
+    let started_at = time(site.w.garage.now);
+    assert_eq!(site.sees(1000, 1000, 500), Some(LossSign::Shrunk));
+    site.restart();
+    site.w.site.pods.values_mut().for_each(|pod| pod.started_at = Some(started_at));
+    assert_eq!(site.sees(1000, 1000, 500), Some(LossSign::Shrunk));
 }
 
 #[test]
@@ -523,13 +566,18 @@ fn snapshots_that_are_restored_on_all_nodes_need_a_confirmation_however_little_i
     }
 }
 
-#[test]
-fn snapshots_that_replace_lost_databases_do_not_end_the_suspicion() {
+#[rstest]
+fn snapshots_that_replace_lost_databases_do_not_end_the_suspicion(#[values(false, true)] shows_late: bool) {
     let mut site = Edited::new(true);
     assert_eq!(site.sees(1000, 1000, 10), None);
     site.restart();
     assert_eq!(site.sees(0, 0, 10), Some(LossSign::Shrunk));
+    if shows_late {
+        assert_eq!(site.sees(990, 990, 10), Some(LossSign::Shrunk));
+    }
     site.restart();
+    let started_at = time(site.w.garage.now);
+    site.w.site.pods.values_mut().for_each(|pod| pod.started_at = Some(started_at));
     assert_eq!(site.sees(990, 990, 10), Some(LossSign::RolledBack));
 }
 
