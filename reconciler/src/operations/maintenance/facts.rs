@@ -6,7 +6,8 @@ use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
 use holdfast_crds::operations::operation::Kind as Operation;
 use holdfast_crds::operations::requests::Acknowledgement;
-use holdfast_crds::reports::conditions::{ConditionStatus, FullyReplicatedReason};
+use holdfast_crds::reports::conditions::{ConditionStatus, ConditionType, FullyReplicatedReason};
+use holdfast_crds::reports::explain::{Urgency, explain};
 use holdfast_crds::reports::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::resources::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
@@ -301,11 +302,20 @@ fn proof(input: &Input<'_>) -> Check {
         .and_then(|r| r.verification.as_ref())
         .is_some_and(|v| v.phase.is_active())
     {
-        return Err(
-            "FullyReplicated is not True/Verified for the current layout; a proof is running: wait for it, \
-             because a new request would restart it"
-                .to_owned(),
-        );
+        let needs_action = |reason: &&str| {
+            explain(ConditionType::FullyReplicated.as_str(), reason)
+                .is_some_and(|it| it.urgency == Urgency::Act)
+        };
+        let next =
+            input.proof.condition.as_ref().map(|it| it.reason.as_str()).filter(needs_action).map_or_else(
+                || "a proof is running: wait for it, because a new request would restart it".to_owned(),
+                |reason| {
+                    format!(
+                        "its proof is stopped with the reason {reason}: follow the message of that condition"
+                    )
+                },
+            );
+        return Err(format!("FullyReplicated is not True/Verified for the current layout; {next}"));
     }
     Err(format!(
         "FullyReplicated is not True/Verified for the current layout; set {} to a new value and wait for it",

@@ -55,6 +55,26 @@ fn with_nonsense_in_every_message_a_proof_a_hold_and_a_refill_take_the_same_acti
     world.prove();
 }
 
+#[test]
+fn a_hold_advises_to_wait_only_for_a_proof_that_can_continue() {
+    let mut world = MaintainedSite::unproven(Backend::Claims);
+    let mut advice_after_turns = |edit: fn(&mut MaintainedSite)| {
+        edit(&mut world);
+        for _ in 0..3 {
+            world.turn();
+        }
+        world.reported(ConditionType::NodeLocalOutOfService).1
+    };
+    let running = advice_after_turns(|_| {});
+    assert!(running.contains("a proof is running: wait for it"), "{running}");
+    let stopped = advice_after_turns(|world| {
+        for node in [id(0x11), id(0x22), old()] {
+            world.kube.storage.node_mut(node).items = 0;
+        }
+    });
+    assert!(stopped.contains("its proof is stopped with the reason MetadataMayBeLost"), "{stopped}");
+}
+
 /// Each reconcile that reports `SafeToService` is also compared with the model, as in every test of this site.
 #[rstest]
 fn no_block_is_lost_from_the_proof_to_the_refill_although_the_held_member_had_the_only_copy(
