@@ -99,7 +99,7 @@ impl Filter {
         })
     }
 
-    /// The log of one of the project's containers. The init containers print only their own messages.
+    /// The log of one of the project's containers. The init containers and the disk watcher print only their own messages.
     pub(super) fn log(&self, container: &str, log: &str) -> String {
         if ![GARAGE, OPERATOR].contains(&container) {
             return log.to_owned();

@@ -5,6 +5,7 @@
 use holdfast_crds::names::annotation::{cluster, node, volume, workload};
 use holdfast_crds::names::{PREFIX, buckets};
 use holdfast_crds::storage::start::CHECK_DISKS;
+use holdfast_crds::storage::watch;
 use holdfast_reconciler::site::render::engine::CHOOSE_ENGINE;
 use holdfast_reconciler::site::render::pod::POSTPONE_LIFECYCLE;
 use serde_json::{Map, Value};
@@ -62,7 +63,7 @@ const FREE_TEXT: [&str; 10] = [
 
 /// Whether this project defines the container, and so knows its arguments and what it prints.
 pub(super) fn is_own_container(name: &str) -> bool {
-    [GARAGE, CHECK_DISKS, CHOOSE_ENGINE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
+    [GARAGE, CHECK_DISKS, watch::CONTAINER, CHOOSE_ENGINE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
 }
 
 /// Reduces the termination messages of a Pod, which may be the end of a log.

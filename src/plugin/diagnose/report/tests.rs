@@ -21,6 +21,7 @@ fn pod_spec() -> Value {
             {"name": "garage", "command": ["/garage", "--admin-token", "s3cr3t-flag", "server"],
                 "env": [{"name": "RUST_LOG", "value": "garage=debug"}, {"name": "X", "value": "s3cr3t-in-a-variable"},
                     {"name": "GARAGE_ADMIN_TOKEN", "valueFrom": {"secretKeyRef": {"name": "tokens", "key": "admin"}}}]},
+            {"name": "holdfast-watch-disks", "args": ["watch-disks"]},
             {"name": "backup", "args": ["-p", "s3cr3t1"], "lifecycle": {"preStop": {"exec": {"command": ["login", "s3cr3t2"]}}},
                 "readinessProbe": {"httpGet": {"port": 1, "path": "/?token=s3cr3t3", "httpHeaders": [{"name": "X", "value": "s3cr3t4"}]}}}],
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "existing"}},
@@ -135,7 +136,8 @@ async fn report(
             return (403, b"forbidden by RBAC".to_vec());
         }
         let body = if last == "log" {
-            return (200, if query.contains("container=garage") { LOG } else { "s3cr3tm" }.into());
+            let logs = [("container=garage", LOG), ("container=holdfast-watch-disks", "data: Failed")];
+            return (200, logs.iter().find(|it| query.contains(it.0)).map_or("s3cr3tm", |it| it.1).into());
         } else if all.contains_key(parent)
             || ["nodes", "customresourcedefinitions", "leases"].contains(&parent)
         {
@@ -182,12 +184,16 @@ async fn a_report_has_no_secret_wherever_one_was_put_and_keeps_what_a_diagnosis_
         ),
         ("site/GarageKey/apps_app.yaml", &[KEY_ID, "RESTIC"]),
         ("site/ConfigMap/objects_config.yaml", &["/secrets/rpc", "metrics_token"]),
-        ("site/Pod/objects_site-a-0.yaml", &["garage=debug", "server", "disk full", "name: tokens"]),
+        (
+            "site/Pod/objects_site-a-0.yaml",
+            &["garage=debug", "server", "disk full", "name: tokens", "- watch-disks"],
+        ),
         ("site/PersistentVolumeClaim/objects_existing.yaml", &["pv-1"]),
         ("cluster/StorageClass/smb.yaml", &["restuserkey"]),
         ("events.txt", &["FailedPreStopHook", "username=me"]),
         ("logs/objects_site-a-0/garage.log", &["GET /b/REDACTED", "uses sqlite"]),
         ("logs/objects_site-a-0/garage.previous.log", &["uses sqlite"]),
+        ("logs/objects_site-a-0/holdfast-watch-disks.log", &["data: Failed"]),
         (
             "omitted.txt",
             &["backup.log: the container is user-defined", "Node kn-1: it does not exist", "status.txt: "],
