@@ -13,7 +13,7 @@
 //!   a disk of that size.
 //! - `runAsUser`, `runAsGroup`, `supplementalGroups` and `fsGroup` are applied where the test environment's root can be
 //!   other users (a bed started by root). In a bed of an unprivileged user there is only one user, so
-//!   programs run as the bed's root; [`PodInfo::notes`] says so. Dropped capabilities and
+//!   programs run as the bed's root; [`PodInfo::notes`] says so. Capabilities and
 //!   `allowPrivilegeEscalation: false` are applied in both. seccomp, AppArmor and SELinux are noted only.
 //! - After the power was off, an agent adopts nothing: containers start again, with a higher restart
 //!   count and a new address, as after a Node's reboot.

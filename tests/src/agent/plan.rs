@@ -165,14 +165,12 @@ fn identity(
             );
         }
     }
-    let drop = of_container
-        .and_then(|context| context.capabilities.as_ref())
-        .and_then(|capabilities| capabilities.drop.clone())
-        .unwrap_or_default();
+    let capabilities = of_container.and_then(|context| context.capabilities.clone()).unwrap_or_default();
     Ok(Identity {
         groups: if ids.is_some() { groups } else { Vec::new() },
         ids,
-        drop,
+        drop: capabilities.drop.unwrap_or_default(),
+        add: capabilities.add.unwrap_or_default(),
         no_new_privileges: of_container.and_then(|context| context.allow_privilege_escalation) == Some(false),
     })
 }

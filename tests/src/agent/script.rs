@@ -30,6 +30,8 @@ pub(crate) struct Identity {
     pub groups: Vec<i64>,
     /// Capabilities taken away, in Kubernetes' spelling; `ALL` is all.
     pub drop: Vec<String>,
+    /// Capabilities that root keeps all the same.
+    pub add: Vec<String>,
     /// No program can gain privileges.
     pub no_new_privileges: bool,
 }
@@ -150,9 +152,10 @@ pub(crate) fn command(identity: &Identity, env: &[(String, String)], argv: &[Str
         }
     }
     if !identity.drop.is_empty() {
-        let names: Vec<_> = identity.drop.iter().map(|name| capability(name)).collect();
+        let names: Vec<_> = identity.drop.iter().map(|name| capability('-', name)).collect();
+        let kept: Vec<_> = identity.add.iter().map(|name| capability('+', name)).collect();
         set.push(format!("--inh-caps={}", names.join(",")));
-        set.push(format!("--bounding-set={}", names.join(",")));
+        set.push(format!("--bounding-set={}", [names, kept].concat().join(",")));
     }
     if identity.no_new_privileges {
         set.push("--no-new-privs".to_owned());
@@ -166,9 +169,9 @@ pub(crate) fn command(identity: &Identity, env: &[(String, String)], argv: &[Str
     words
 }
 
-fn capability(name: &str) -> String {
+fn capability(sign: char, name: &str) -> String {
     let name = name.to_ascii_lowercase();
-    format!("-{}", name.strip_prefix("cap_").unwrap_or(&name))
+    format!("{sign}{}", name.strip_prefix("cap_").unwrap_or(&name))
 }
 
 /// One word for a POSIX shell.
@@ -226,6 +229,7 @@ mod tests {
             ids: Some((65532, 65532)),
             groups: vec![1, 2],
             drop: words(&["ALL"]),
+            add: words(&["DAC_OVERRIDE"]),
             no_new_privileges: true,
         };
         let line = command(&identity, &[("A".to_owned(), "b c".to_owned())], &words(&["/garage", "server"]));
@@ -239,7 +243,7 @@ mod tests {
                 "--regid=65532",
                 "--groups=1,2",
                 "--inh-caps=-all",
-                "--bounding-set=-all",
+                "--bounding-set=-all,+dac_override",
                 "--no-new-privs",
                 "--",
                 "/garage",
@@ -250,8 +254,8 @@ mod tests {
 
     #[test]
     fn a_capability_is_spelled_as_setpriv_does() {
-        assert_eq!(capability("NET_RAW"), "-net_raw");
-        assert_eq!(capability("CAP_CHOWN"), "-chown");
+        assert_eq!(capability('-', "NET_RAW"), "-net_raw");
+        assert_eq!(capability('+', "CAP_CHOWN"), "+chown");
     }
 
     #[test]

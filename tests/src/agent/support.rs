@@ -210,9 +210,6 @@ fn security(validation: &mut Validation, at: &str, context: &Value) {
             _ => validation.refuse(&format!("{at}.{key}")),
         }
     }
-    if !list(&context["capabilities"]["add"]).is_empty() {
-        note_once(validation, "capabilities.add is not applied in a bed: what is not dropped is there");
-    }
 }
 
 impl Validation {
