@@ -214,6 +214,8 @@ pub struct GarageNodeStatus {
     /// For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
     #[serde(default, skip_serializing_if = "BoundVolumes::is_empty")]
     pub bound_volumes: BoundVolumes,
+    /// Set for a member on claims whose Garage last started as the default user. It keeps that user on other claims.
+    pub ran_as_default_user: Option<bool>,
     /// The node's host name.
     pub hostname: Option<String>,
     /// Garage's version.

@@ -1305,6 +1305,9 @@ spec:
               phase:
                 description: The phase, such as `Pending`, `Ready`, `Failed` or `Deleting`.
                 type: string
+              ranAsDefaultUser:
+                description: Set for a member on claims whose Garage last started as the default user. It keeps that user on other claims.
+                type: boolean
               refill:
                 description: Set while the node lacks many blocks. Records the Garage settings that the operator changed for the refill.
                 properties:

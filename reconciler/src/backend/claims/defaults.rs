@@ -1,13 +1,14 @@
 //! The user and the memory request that a new member gets if the spec names none (N201).
 //!
 //! Either could keep an existing member from starting: its files belong to another user, and its Node may be full. So each is
-//! decided when the StatefulSet is created, and then read back from there. The claims record the user too, because they outlast it.
+//! decided when the StatefulSet is created, and then read back from there. The claims and the status of the GarageNode record the
+//! user too: the claims outlast a prune, and the GarageNode outlasts a move to other claims.
 
 use holdfast_crds::names::annotation::workload::FILES_OWNER;
 use holdfast_crds::resources::node::GarageNode;
 use holdfast_crds::storage::claims::{Volume, Volumes};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodSpec};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -33,7 +34,8 @@ pub(super) fn apply(
     let claims: Vec<_> = all().filter_map(|it| view.claims.get(&it.claim_name(&name))).collect();
     let is_marked =
         |claim: &PersistentVolumeClaim| claim.annotations().get(FILES_OWNER) == Some(&USER.to_string());
-    let owns_files = claims.iter().any(|it| is_marked(it) && volumes::is_bound(it));
+    let has_run = node.status.as_ref().is_some_and(|it| it.ran_as_default_user == Some(true));
+    let owns_files = has_run || claims.iter().any(|it| is_marked(it) && volumes::is_bound(it));
     let (has_user, has_request) = if let Some(set) = view.stateful_sets.get(&name) {
         (owner_of_workload(set).is_some(), garage(pod_of(set)).0["resources"]["requests"]["memory"] == MEMORY)
     } else {
@@ -41,7 +43,7 @@ pub(super) fn apply(
         let is_new = claims.is_empty()
             && all().all(is_empty)
             && (node.spec.gateway == Some(true) || node.node_id().is_none());
-        let applies = is_new || claims.iter().any(|it| is_marked(it));
+        let applies = is_new || has_run || claims.iter().any(|it| is_marked(it));
         (applies, applies)
     };
     if has_user || owns_files {
@@ -112,6 +114,11 @@ pub(super) fn mark_claims(view: &KubernetesView) -> Vec<Action> {
         }
     }
     actions
+}
+
+/// Whether Garage has started as the default user in this Pod; `None` if it has not started.
+pub(super) fn ran_as_default_user(pod: &Pod) -> Option<bool> {
+    pods::ran_on(pod).map(|_| owner_of_pod(pod.spec.as_ref()).is_some())
 }
 
 fn pod_of(set: &StatefulSet) -> Option<&PodSpec> {

@@ -120,6 +120,7 @@ fn describe<'a>(
             kubernetes_node: pod.and_then(pods::ran_on).map(str::to_owned),
             identity_node: None,
             bound_volumes: volumes::bound(view, record),
+            ran_as_default_user: pod.and_then(super::defaults::ran_as_default_user),
         },
         obstacle: None,
         skipped: record.is_suspended() || record.external_operation().is_some(),

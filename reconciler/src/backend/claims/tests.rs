@@ -77,7 +77,7 @@ fn as_before_the_defaults(world: &mut World) {
             &serde_json::json!({"securityContext": null, "resources": null}),
         );
     };
-    for kind in [Kind::StatefulSet, Kind::Pod, Kind::PersistentVolumeClaim] {
+    for kind in [Kind::StatefulSet, Kind::Pod, Kind::GarageNode, Kind::PersistentVolumeClaim] {
         for name in names(world, kind).into_iter().map(str::to_owned).collect::<Vec<_>>() {
             world.edit(kind, &name, |it| match kind {
                 Kind::StatefulSet => {
@@ -85,6 +85,9 @@ fn as_before_the_defaults(world: &mut World) {
                     it["metadata"]["annotations"] = Value::Null;
                 }
                 Kind::Pod => strip(it),
+                Kind::GarageNode => {
+                    json_patch::merge(it, &serde_json::json!({"status": {"ranAsDefaultUser": null}}))
+                }
                 _ => {
                     drop(
                         it["metadata"]["annotations"].as_object_mut().unwrap().remove(workload::FILES_OWNER),

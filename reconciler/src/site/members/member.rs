@@ -110,6 +110,7 @@ pub(crate) struct Place {
     pub(crate) kubernetes_node: Option<String>,
     pub(crate) identity_node: Option<String>,
     pub(crate) bound_volumes: BoundVolumes,
+    pub(crate) ran_as_default_user: Option<bool>,
 }
 
 /// A running process.

@@ -148,6 +148,8 @@ fn fill(
     status.kubernetes_node = member.place.kubernetes_node.clone().or(status.kubernetes_node.take());
     status.identity_node = member.place.identity_node.clone().or(status.identity_node.take());
     status.bound_volumes.extend(member.place.bound_volumes.clone());
+    status.ran_as_default_user =
+        member.place.ran_as_default_user.or(status.ran_as_default_user).filter(|it| *it);
     // This includes a process that exited before it could report to its peers.
     let newest = member.pod.and_then(image::started).max(record.newest_version());
     status.newest_version = newest.as_ref().map(ToString::to_string).or(status.newest_version.take());

@@ -3,6 +3,7 @@
 use rstest::rstest;
 use serde_json::{Value, json};
 
+use super::written::add_claim;
 use super::{FIRST, NODES, as_before_the_defaults, edit, settled, template};
 use crate::act::Kind;
 use crate::testing::sim::pools::World;
@@ -40,7 +41,10 @@ fn a_new_member_gets_a_user_and_a_memory_request_unless_the_spec_decides(
 }
 
 #[rstest]
-fn a_member_keeps_its_user_also_without_its_stateful_set(#[values(true, false)] is_new: bool) {
+fn a_member_keeps_its_user_also_without_its_stateful_set(
+    #[values(true, false)] is_new: bool,
+    #[values(false, true)] moves_to_other_claims: bool,
+) {
     let mut world = settled();
     if !is_new {
         as_before_the_defaults(&mut world);
@@ -50,7 +54,16 @@ fn a_member_keeps_its_user_also_without_its_stateful_set(#[values(true, false)] 
     assert_eq!(identity(&world), expected);
     world.remove(Kind::StatefulSet, FIRST);
     world.remove(Kind::Pod, &format!("{FIRST}-0"));
+    if moves_to_other_claims {
+        for volume in ["metadata", "data"] {
+            add_claim(&mut world, volume);
+            world.edit(Kind::GarageNode, FIRST, |node| {
+                node["spec"]["storage"][volume] = json!({"existingClaim": volume})
+            });
+        }
+    }
     world.settle();
+    assert_eq!(template(&world, FIRST).to_string().contains(r#""claimName":"data""#), moves_to_other_claims);
     assert_eq!(identity(&world), expected);
 }
 
