@@ -86,7 +86,7 @@ fn as_before_the_defaults(world: &mut World) {
                 }
                 Kind::Pod => strip(it),
                 Kind::GarageNode => {
-                    json_patch::merge(it, &serde_json::json!({"status": {"ranAsDefaultUser": null}}))
+                    json_patch::merge(it, &serde_json::json!({"status": {"ranAsDefaultUser": null}}));
                 }
                 _ => {
                     drop(

@@ -58,7 +58,7 @@ fn a_member_keeps_its_user_also_without_its_stateful_set(
         for volume in ["metadata", "data"] {
             add_claim(&mut world, volume);
             world.edit(Kind::GarageNode, FIRST, |node| {
-                node["spec"]["storage"][volume] = json!({"existingClaim": volume})
+                node["spec"]["storage"][volume] = json!({"existingClaim": volume});
             });
         }
     }
