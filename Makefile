@@ -160,6 +160,8 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := $(shell sed -nE 's/^soak-([a-z]+):.*/\1/p' Makefile)
+# Each of these needs both cores. Beside another cluster, API servers time out and operators lose their Lease.
+ALONE := removals restores watcher
 TESTS := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: parts
@@ -172,8 +174,9 @@ soak: ## Run the third tier, which is too long for every commit (PART runs one p
 	@tests/needs.sh soak
 	@tests/assets.sh soak
 	@cargo build --locked --workspace --bins --tests
-	@$(MAKE) --no-print-directory --keep-going $(if $(PART),--jobs=1,--jobs=$(or $(HOLDFAST_CLUSTERS),2) --output-sync=target) \
-	  $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
+	@parts() { $(MAKE) --no-print-directory --keep-going "$$@" || ended=1; }; ended=0; \
+	  $(if $(PART),,parts --jobs=$(or $(HOLDFAST_CLUSTERS),2) --output-sync=target $(addprefix soak-,$(filter-out $(ALONE),$(SOAK_PARTS)));) \
+	  parts --jobs=1 $(addprefix soak-,$(or $(PART),$(ALONE))); exit $$ended
 
 # Together, the parts run every suite in full, with an unmodified Garage. A check fails for a suite that is missing here.
 soak-ordinary: # Ordinary actions at random for MINUTES (default 30), from the seed 1000 x SEED
