@@ -37,7 +37,7 @@ fn site() -> Site {
     site
 }
 
-/// The data disk of kn-3 turns read-only, which health does not show, and a hold of kn-1 is asked for at once.
+/// The data disk of kn-3 refuses new blocks, which neither health nor the disk watcher shows, and a hold of kn-1 is asked for at once.
 async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
     let site = site();
@@ -45,10 +45,10 @@ async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: A
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members, "writes").await?));
     load.write(10, OBJECT).await?;
-    site.verify(&bed, "before-the-disk-is-read-only", LONG).await?;
+    site.verify(&bed, "before-the-disk-refuses-blocks", LONG).await?;
 
     let data = site.pools[0].data();
-    bed.disks.read_only("kn-3", &data, true)?;
+    bed.disks.refuse_blocks("kn-3", &data, true)?;
     load.write(40, OBJECT).await?;
     site.annotate(&bed, HOLD, Some("fast/kn-1")).await?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", STEP_TIMEOUT).await?;
@@ -60,7 +60,7 @@ async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: A
     assert_eq!(bed.disks.blocks("kn-3", &data)?.len(), 10);
 
     // After the fix, the hold continues automatically, and both remaining disks have every block.
-    bed.disks.read_only("kn-3", &data, false)?;
+    bed.disks.refuse_blocks("kn-3", &data, false)?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", LONG).await?;
     for node in ["kn-2", "kn-3"] {
         assert_eq!(bed.disks.blocks(node, &data)?.len(), 50, "{node}");
@@ -68,20 +68,20 @@ async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: A
     Ok(())
 }
 
-/// The same disk turns read-only, and one of its blocks is gone.
+/// The same disk refuses blocks again, and one of its blocks is gone.
 async fn a_disk_is_not_safe_any_more_when_another_member_lacks_a_block(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let data = site.pools[0].data();
     let member = site.member(&bed, "kn-3").await?;
     Disks::remove_block(&bed.disks.blocks("kn-3", &data)?[0])?;
-    bed.disks.read_only("kn-3", &data, true)?;
+    bed.disks.refuse_blocks("kn-3", &data, true)?;
     site.admin_post(&member, "LaunchRepairOperation?node=self", json!({"repairType": "blocks"})).await?;
     let reported = site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForCopies", STEP_TIMEOUT).await?;
     let id = site.identity(&bed, "kn-3").await?;
     assert!(reported["message"].as_str().unwrap_or_default().contains(&id[..16]), "{reported}");
     assert_eq!(reported["status"], "False");
 
-    bed.disks.read_only("kn-3", &data, false)?;
+    bed.disks.refuse_blocks("kn-3", &data, false)?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", LONG).await?;
     assert_eq!(bed.disks.blocks("kn-3", &data)?.len(), 50);
     site.annotate(&bed, HOLD, None).await?;

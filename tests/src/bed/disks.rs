@@ -247,6 +247,13 @@ impl Disks {
         mount(nothing, &at, nothing, flags, nothing).doing(|| format!("remounting {}", at.display()))
     }
 
+    /// Makes a data disk refuse or accept new blocks, while it passes the disk watcher's tests. A file takes the name of each
+    /// directory that has no block yet.
+    pub fn refuse_blocks(&self, node: &str, path: &str, on: bool) -> Result<()> {
+        let at = self.path(node, path);
+        occupy_block_directories(&at, 2, on).doing(|| format!("changing the directories of {}", at.display()))
+    }
+
     /// All block files of a data disk (their names are the block hashes), sorted.
     pub fn blocks(&self, node: &str, path: &str) -> Result<Vec<PathBuf>> {
         let mut found = Vec::new();
@@ -337,6 +344,25 @@ fn move_mount(from: &Path, to: &Path) -> Result<()> {
     let nothing: Option<&str> = None;
     mount(Some(from), to, nothing, MsFlags::MS_MOVE, nothing)
         .doing(|| format!("moving the disk at {} to {}", from.display(), to.display()))
+}
+
+/// Garage keeps a block below one directory for each of the first two bytes of its hash.
+fn occupy_block_directories(folder: &Path, levels: u8, on: bool) -> std::io::Result<()> {
+    for entry in (0..=u8::MAX).map(|byte| folder.join(format!("{byte:02x}"))) {
+        if on && entry.is_dir() && entry.read_dir()?.next().is_none() {
+            fs::remove_dir(&entry)?;
+        }
+        if entry.is_dir() {
+            if levels > 1 {
+                occupy_block_directories(&entry, levels - 1, on)?;
+            }
+        } else if on {
+            File::create(&entry)?;
+        } else if entry.exists() {
+            fs::remove_file(&entry)?;
+        }
+    }
+    Ok(())
 }
 
 /// Garage names a block's file after its hash, 64 hex characters, with `.zst` where it is compressed.

@@ -42,7 +42,7 @@ pub(crate) fn withheld() -> Suite {
             test!(Soak, withheld::a_hold_withholds_the_stop),
             test!(Soak, withheld::a_member_that_crashes_on_a_new_version_stops_the_rollout),
             test!(Soak, withheld::no_stop_is_allowed_while_a_member_accepts_a_deleted_key),
-            test!(Soak, withheld::a_member_that_returns_on_a_read_only_disk_withholds_the_stop),
+            test!(Soak, withheld::a_member_that_returns_and_refuses_blocks_withholds_the_stop),
             test!(Soak, withheld::another_file_system_withholds_the_stop),
             test!(Soak, withheld::lost_metadata_withholds_the_stop),
             test!(Soak, withheld::a_full_disk_withholds_the_stop),

@@ -96,19 +96,16 @@ pub(crate) async fn no_stop_is_allowed_while_a_member_accepts_a_deleted_key(bed:
     site.end().await
 }
 
-pub(crate) async fn a_member_that_returns_on_a_read_only_disk_withholds_the_stop(
-    bed: Arc<Bed>,
-) -> TestResult {
-    let site = Fixture::new(&bed, "read-only").await?;
+pub(crate) async fn a_member_that_returns_and_refuses_blocks_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
+    let site = Fixture::new(&bed, "refusing").await?;
     site.stop(2).await?;
     site.load.write(20, SIZE).await?;
-    bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
+    bed.disks.refuse_blocks(site.node(2), &Fixture::data(), true)?;
     site.start(2).await?;
     let answer =
         site.until("the checks", |it, _| it["status"] == "True" || it["reason"] == "BlocksMissing").await?;
     assert_eq!(answer["reason"], "BlocksMissing");
-    // The container needs a writable mount.
-    bed.disks.read_only(site.node(2), &Fixture::data(), false)?;
+    bed.disks.refuse_blocks(site.node(2), &Fixture::data(), false)?;
     site.vanish(2).await?;
     site.until("the outage", |it, _| it["reason"] == "NodeAway").await?;
     site.start(2).await?;
@@ -158,7 +155,7 @@ pub(crate) async fn a_full_disk_withholds_the_stop(bed: Arc<Bed>) -> TestResult 
 pub(crate) async fn a_refused_write_withholds_the_stop(bed: Arc<Bed>) -> TestResult {
     let site = with_slow_checks(&bed, "refused", json!({})).await?;
     withholds(&site, "has refused a write", async {
-        bed.disks.read_only(site.node(2), &Fixture::data(), true)?;
+        bed.disks.refuse_blocks(site.node(2), &Fixture::data(), true)?;
         Ok(site.load.write(5, SIZE).await?)
     })
     .await?;
