@@ -120,10 +120,11 @@ async fn a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_po
     assert!(admin.run(&format!("{replace_claims} --dry-run"), 0).await?.contains(old));
     assert!(admin.run(&replace_claims, 3).await?.contains("add --yes"));
     let command = format!("{replace_claims} --yes");
+    let reason = format!("the site may need the disks of {member}, because another member is down");
     // Another member answers late. The command changes nothing until it answers again.
     let mut running = while_frozen(&admin, "kn-3", async || {
         let mut running = admin.start(&command)?;
-        running.prints("QuorumLost").await?;
+        running.prints(&format!("for the hold to allow this: {reason}")).await?;
         assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, old);
         Ok(running)
     })
@@ -132,7 +133,7 @@ async fn a_new_data_claim_is_refilled_and_the_old_volume_outlives_its_reclaim_po
     running.ends(0).await?;
     // A member that stays silent is a reason to refuse.
     let refusal = while_frozen(&admin, "kn-3", async || admin.run(&command, 3).await).await?;
-    assert!(refusal.contains("error: another member is down"), "{refusal}");
+    assert!(refusal.contains(&format!("error: {reason}")), "{refusal}");
     admin.wait_for("hold").await?;
     assert!(admin.run(&command, 0).await?.contains("is already deleted"));
     assert_eq!(
