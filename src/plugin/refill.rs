@@ -47,7 +47,9 @@ impl Refill {
     /// The final line, if a member fetched blocks during this wait. What it fetched before that is not known.
     pub(crate) fn repaired(&self) -> Option<String> {
         let all = || self.fetched.values().map(|(name, fetched)| (name.as_str(), fetched.total));
-        all().any(|(_, blocks)| blocks > 0).then(|| progress::repaired(all()) + "\n")
+        all()
+            .any(|(_, blocks)| blocks > 0)
+            .then(|| progress::repaired(all()) + " Blocks fetched before this wait are not counted.\n")
     }
 }
 
@@ -78,7 +80,8 @@ mod tests {
         let line =
             "0202020202020202: 1200 blocks fetched, 6000 left to check or fetch; 20 blocks/s, about 5m to go";
         assert_eq!(see(1, 6000, 1250).0, line);
-        let last = "Repaired: 0202020202020202 fetched 7200 missing blocks.\n".to_owned();
+        let last = "Repaired: 0202020202020202 fetched 7200 missing blocks. Blocks fetched before this wait are not counted.\n"
+            .to_owned();
         assert_eq!(see(6, 0, 7250), (String::new(), Some(last)));
     }
 }

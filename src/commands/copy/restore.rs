@@ -66,11 +66,19 @@ fn find(rclone: &Rclone, layout: &Layout, bucket: &str, key: &str) -> Result<Vec
         .filter_map(|(version, path)| Some((version, format!("copy:{path}"), size(&path)?)))
         .collect();
     if found.is_empty() {
-        return Err(Stop::refused(format!(
-            "The copy has no version of {key:?} in bucket {bucket}. Check the key."
-        )));
+        return Err(Stop::refused(not_found(layout, bucket, key)));
     }
     Ok(found)
+}
+
+/// Says whether the copy lacks the bucket or only the key.
+pub(super) fn not_found(layout: &Layout, bucket: &str, key: &str) -> String {
+    let mut earlier = layout.lists.iter().chain(&layout.kept);
+    if layout.buckets.contains(bucket) || earlier.any(|it| it.1 == bucket) {
+        format!("The copy has no version of {key:?} in bucket {bucket}. Check the key.")
+    } else {
+        format!("The copy has no bucket {bucket:?}. `copy runs` lists its buckets.")
+    }
 }
 
 pub(super) fn versions(rclone: &Rclone, layout: &Layout, bucket: &str, key: &str) -> Result<Report> {

@@ -104,6 +104,20 @@ fn the_last_expired_list_of_a_bucket_stays_unless_its_versions_expire() {
 }
 
 #[test]
+fn a_misspelled_bucket_is_not_reported_as_a_missing_key() {
+    let layout = Layout {
+        buckets: ["photos".to_owned()].into(),
+        lists: entries(&[("20260101T000000Z", "empty")]),
+        kept: entries(&[("20260101T000000Z", "deleted")]),
+        ..Layout::default()
+    };
+    for bucket in ["photos", "empty", "deleted"] {
+        assert!(super::restore::not_found(&layout, bucket, "a").contains("no version of \"a\""), "{bucket}");
+    }
+    assert!(super::restore::not_found(&layout, "fotos", "a").contains("no bucket \"fotos\""));
+}
+
+#[test]
 fn a_new_run_is_the_last_one_even_if_the_clock_is_behind() {
     let mut layout = Layout::default();
     assert_eq!(layout.next_run(at("03:00:00")), RUN);
