@@ -111,9 +111,7 @@ impl KeptVolume {
     pub fn advice(&self) -> String {
         let shared = self.shared.as_deref().unwrap_or_default();
         match self.state {
-            State::SharesStorage => format!(
-                "do not wipe it: {shared}; delete its PersistentVolume only if the reclaim policy is Retain, which erases nothing"
-            ),
+            State::SharesStorage => format!("do not delete or wipe it: {shared}"),
             State::MayShareStorage => format!("keep it until you have checked that nothing else uses its storage: {shared}"),
             State::InUse => "do not delete it: its claim still exists; to replace that, run `replace-claims` during a hold".to_owned(),
             State::Needed => "keep it until a new proof verifies the site".to_owned(),
